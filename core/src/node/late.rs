@@ -67,7 +67,7 @@ impl Node {
                 .has_sendable(kind, early(outgoing.limit_of(kind, self.now, swim, &self.config)))
         };
         let has_sendable = swim.facts().has_sendable(early(swim.transmit_limit(&self.config)))
-            || KINDS.into_iter().any(can_send);
+            || !outgoing.is_empty() && KINDS.into_iter().any(can_send);
         let (swim, mut cx) = self.swim(turn);
         swim.sleep_until_late_round(!has_sendable, &mut cx);
     }

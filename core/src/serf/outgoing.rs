@@ -10,6 +10,7 @@ use smallvec::SmallVec;
 
 use super::order::rank;
 use crate::config::Config;
+use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::math::retransmit_limit;
 use crate::queue::{BroadcastQueue, Shares, Take, Taken, Ticket};
@@ -151,8 +152,10 @@ impl Outgoing {
         swim: &Swim,
         config: &Config,
     ) -> u32 {
-        let repeats =
-            kind != QueueKind::Intent && swim.sees_loss(now) && self.len(kind) <= REPEATED_MAX;
+        let repeats = kind != QueueKind::Intent
+            && swim.sees_loss(now)
+            && self.len(kind) <= REPEATED_MAX
+            && Correction::RepeatsUnderLoss.holds(config.rules());
         Self::transmit_limit(swim, config).saturating_mul(1 + u32::from(repeats))
     }
 

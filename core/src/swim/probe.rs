@@ -190,7 +190,6 @@ impl Swim {
         let relays = u32::try_from(relays.len()).expect("at most 64 relays");
         cx.trace(Trace::ProbeIndirect { target, seq_no, relays, stream });
         round.indirect = true;
-        self.note_loss(cx);
         cx.timers.set(TimerKind::ProbeWindow, round.window_end);
         self.probe = Some(round);
     }
@@ -265,6 +264,9 @@ impl Swim {
                 let rtt = cx.now.nanos_since(round.started);
                 let outcome =
                     if round.indirect { ProbeOutcome::Late } else { ProbeOutcome::Direct { rtt } };
+                if round.indirect {
+                    self.note_loss(cx);
+                }
                 self.end_probe(&round, outcome, -1, cx);
                 (!round.indirect).then_some((round.target, rtt))
             }

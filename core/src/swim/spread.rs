@@ -5,7 +5,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::pool::NodeId;
 use crate::swim::Swim;
@@ -16,8 +15,11 @@ use crate::trace::MemberState;
 /// Gossip rounds in a row. Each takes the place of a later tick, so that a storm is sent at Serf's rate and in full packets. A
 /// third one would spend the whole transmit limit of a small cluster within milliseconds.
 const EAGER_BURST: u64 = 2;
-/// For so many probe intervals, an unanswered ping counts as a sign of loss.
+/// For so many probe intervals, a lost ping counts as a sign of loss.
 const LOSS_INTERVALS: u32 = 10;
+/// So do this many suspect or dead members, if they are this fraction of all: gossip to them is wasted.
+const SILENT_MIN: usize = 8;
+const SILENT_DIVISOR: usize = 32;
 /// One neighbor per round, in this order.
 const NEIGHBORS: [Neighbor; 3] = [Neighbor::Next, Neighbor::Previous, Neighbor::SecondNext];
 
@@ -82,16 +84,14 @@ impl Swim {
         self.spread.is_held = self.has_broadcasts();
     }
 
-    /// A ping of this node, or of one that asks it to relay, has got no answer.
+    /// A member has answered a probe only after relays were asked.
     pub(super) fn note_loss(&mut self, cx: &SwimCx<'_>) {
-        if Correction::RepeatsUnderLoss.holds(cx.config.rules()) {
-            self.spread.lossy_until =
-                cx.now + cx.config.probe_interval.saturating_mul(LOSS_INTERVALS);
-        }
+        self.spread.lossy_until = cx.now + cx.config.probe_interval.saturating_mul(LOSS_INTERVALS);
     }
 
     pub(crate) fn sees_loss(&self, now: Instant) -> bool {
-        now < self.spread.lossy_until
+        let silent = self.table.count(MemberState::Suspect) + self.table.count(MemberState::Dead);
+        now < self.spread.lossy_until || silent >= SILENT_MIN.max(self.table.len() / SILENT_DIVISOR)
     }
 
     pub(crate) fn has_late_round(&self) -> bool {

@@ -151,6 +151,7 @@ fn network(history: &SplitHistory, scenario: &Scenario) -> Vec<Bar> {
 }
 
 /// Words for a cut that begins at this time and leaves some path, the longest first.
+#[expect(clippy::wildcard_enum_match_arm, reason = "few faults have a name")]
 fn partial(scenario: &Scenario, at: Nanos) -> Vec<String> {
     let named = scenario.faults.iter().filter(|it| it.at == at).find_map(|it| match &it.kind {
         FaultKind::Ring { reach } => Some(("ring", format!("each node reaches {}", 2 * reach))),

@@ -96,6 +96,15 @@ fn members_are_seen_from_the_merge_and_not_from_the_next_sample() {
 }
 
 #[test]
+fn an_expectation_on_several_events_shows_the_slowest() {
+    let rest = format!(
+        "{EVENTS}\nfault = [{{ at = '4s', for = '2s', degrade = {{ latency = '2s' }} }}]
+        expect = [{{ event_coverage = {{ event = 'e', within = '9s' }} }}]"
+    );
+    assert!(!shown(70, 1, &rest).contains("needed after 0."));
+}
+
+#[test]
 fn a_total_loss_is_a_cut() {
     let faults = "regions = ['a', 'b']
         fault = [{ at = '1s', degrade = { from = 'a', to = 'b', loss = 1.0 } },

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::config::StateRules;
+use uwasa_core::node::MemberView;
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus};
@@ -104,6 +105,17 @@ fn knows(one: NodeIndex, other: NodeIndex, calls: bool, world: WorldView<'_>) ->
         MemberStatus::Failed => calls,
         MemberStatus::Left => false,
     };
+    // The suspect record of a former process ends as left once its holder hears of that process's leave.
+    let at = |host: usize| world.nodes[host].as_ref()?.member(NodeId(other), world.pool);
+    let has_left = |it: MemberView<'_>| {
+        it.state == Some(MemberState::Left) && it.incarnation >= view.incarnation
+    };
+    if view.state == Some(MemberState::Suspect)
+        && world.fabric.presence(other).life > 1
+        && (0..world.nodes.len()).filter_map(at).any(has_left)
+    {
+        return None;
+    }
     // A record with a former address, or with that of a duplicate, does not reach the node.
     (is_kept && view.profile.socket_addr() == world.fabric.topology.advertise(other))
         .then_some(view.profile.vsn)

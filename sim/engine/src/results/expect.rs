@@ -193,8 +193,11 @@ impl Checks {
                 _ => self.times[due.expect].push(verdict.at),
             }
             let kept = &mut self.verdicts[due.expect];
-            // With several events or departures, keep the first miss, or else the last success.
-            if kept.as_ref().is_none_or(|kept| kept.held) {
+            // With several events or departures, keep the first miss, or else the slowest success.
+            if kept
+                .as_ref()
+                .is_none_or(|kept| kept.held && (!verdict.held || verdict.at >= kept.at))
+            {
                 *kept = Some(verdict);
             }
         }

@@ -17,7 +17,7 @@ use uwasa_sim_scenario::{FaultKind, Scenario, ScenarioErrors, Spec};
 use super::draft::parsed;
 use super::mistakes::Mistakes;
 pub(crate) use super::situations::CLUSTERS;
-use super::situations::{LOAD, REPLACED_SEED, SITUATIONS, Situation};
+use super::situations::{LOAD, REPLACED_SEED, SITUATIONS, Situation, kind_of};
 use crate::study::compare::effect;
 
 /// What is compared; less is better. Each has the least difference of the means that matters.
@@ -62,11 +62,7 @@ pub(crate) struct Comparison {
 
 /// The names of the kinds of situation, some of them twice.
 pub(crate) fn situations() -> impl Iterator<Item = &'static str> {
-    SITUATIONS.iter().filter(|it| it.cluster == CLUSTERS[0]).map(|it| it.name)
-}
-
-fn kind_of(seed: u64) -> usize {
-    usize::try_from(seed % SITUATIONS.len() as u64).unwrap_or_default()
+    SITUATIONS.iter().take_while(|it| it.cluster == CLUSTERS[0]).map(|it| it.name)
 }
 
 /// The scenario of a seed.

@@ -81,14 +81,28 @@ pub(super) static SITUATIONS: LazyLock<Vec<Situation>> = LazyLock::new(|| {
     kinds.dedup_by_key(|it| it.name);
     let in_cluster =
         |&cluster| kinds.iter().map(move |it| Situation { cluster, nodes: (3, 16), ..*it });
-    OF_LAN.into_iter().chain(CLUSTERS[1..].iter().flat_map(in_cluster)).collect()
+    OF_LAN.into_iter().chain(CLUSTERS[1..].iter().flat_map(in_cluster)).chain(STORMS).collect()
 });
 
+/// These are slow, so they get only every third seed of their kind in large clusters.
+const STORMS: [Situation; 2] =
+    [situation("loss", HUNDREDS, heavy_loss), situation("partition", HUNDREDS, busy_partition)];
+
+/// The position of a seed's situation.
+pub(super) fn kind_of(seed: u64) -> usize {
+    let regular = SITUATIONS.len() - STORMS.len();
+    let kind = usize::try_from(seed % regular as u64).unwrap_or_default();
+    let is_due = SITUATIONS[kind].nodes == LARGE && seed / regular as u64 % 3 == 2;
+    STORMS
+        .iter()
+        .position(|it| is_due && it.name == SITUATIONS[kind].name)
+        .map_or(kind, |it| regular + it)
+}
+
 /// Small and large clusters are judged apart, so that a gain in one cannot hide a loss in the other.
-const OF_LAN: [Situation; 41] = [
+const OF_LAN: [Situation; 39] = [
     situation("loss", SMALL, loss),
     situation("loss", LARGE, loss),
-    situation("loss", HUNDREDS, heavy_loss),
     situation("receiver-blackout", SMALL, |it| blackout(it, "host2")),
     situation("receiver-blackout", LARGE, |it| blackout(it, "host2")),
     situation("sender-blackout", SMALL, |it| blackout(it, "host1")),
@@ -106,7 +120,6 @@ const OF_LAN: [Situation; 41] = [
     situation("cut-off", LARGE, |it| partition(it, 1)),
     situation("partition", SMALL, |it| partition(it, it.nodes / 2)),
     situation("partition", LARGE, |it| partition(it, it.nodes / 2)),
-    situation("partition", HUNDREDS, busy_partition),
     situation("pause", SMALL, pause),
     situation("pause", LARGE, pause),
     situation("move", SMALL, moves),

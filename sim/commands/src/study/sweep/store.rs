@@ -68,7 +68,7 @@ impl Store {
                 }
             }
             let mut draft = Draft::new(dir, MANIFEST)?;
-            draft.write(&manifest_text(&manifest))?;
+            draft.write(manifest_text(&manifest))?;
             draft.replace()?;
         }
         let (places, whole) = find_rows(dir, &manifest)?;

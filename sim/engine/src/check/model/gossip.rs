@@ -50,9 +50,9 @@ pub(super) struct Queues {
     pushed: u64,
     /// The transmit limits of the queues: the lower and the higher of those before and after this call.
     limits: [[u32; 2]; 4],
-    /// Until when the node has signs of loss, and whether it had them before this call.
+    /// Until when a lost ping counts, and whether the node sees loss before this call and after it.
     lossy_until: Nanos,
-    was_lossy: bool,
+    sees_loss: [bool; 2],
     passed_over: [u32; 4],
     /// The packets with other broadcasts that must still leave before facts are sure to go first.
     facts_first_in: u32,
@@ -94,20 +94,18 @@ impl Queues {
     }
 
     pub(super) fn note_loss(&mut self, step: &Step<'_>) {
-        if Correction::RepeatsUnderLoss.holds(&step.rules) {
-            self.lossy_until = step.now + 10 * duration_nanos(step.config.probe_interval);
-        }
+        self.lossy_until = step.now + 10 * duration_nanos(step.config.probe_interval);
     }
 
     /// Derives the limits of queries and events from that of intents.
-    fn update_limits(&mut self, now: Nanos) {
+    fn update_limits(&mut self) {
         let [low, high] = self.limits[1];
         for queue in 2..QUEUES.len() {
             let own = self.entries.values().filter(|it| it.queue == queue);
             let sure = own.clone().filter(|it| !it.is_new && !it.is_replaced && it.doubtful == 0);
-            let must =
-                self.was_lossy && own.map(|it| it.doubtful.max(1)).sum::<usize>() <= REPEATED_MAX;
-            let may = now < self.lossy_until && sure.count() <= REPEATED_MAX;
+            let must = self.sees_loss == [true; 2]
+                && own.map(|it| it.doubtful.max(1)).sum::<usize>() <= REPEATED_MAX;
+            let may = self.sees_loss != [false; 2] && sure.count() <= REPEATED_MAX;
             self.limits[queue] = [low << u32::from(must), high << u32::from(may)];
         }
     }
@@ -345,7 +343,15 @@ impl Process {
 
     pub(super) fn begin_transmissions(&mut self, step: &Step<'_>) {
         self.queues.limits = self.transmit_limits(step.config).map(|it| [it; 2]);
-        self.queues.was_lossy = step.now < self.queues.lossy_until;
+        self.queues.sees_loss[0] = self.sees_loss(step);
+    }
+
+    fn sees_loss(&self, step: &Step<'_>) -> bool {
+        let is_silent =
+            |it: &Row| matches!(it.state, Some(MemberState::Suspect | MemberState::Dead));
+        Correction::RepeatsUnderLoss.holds(&step.rules)
+            && (step.now < self.queues.lossy_until
+                || self.table.count(is_silent) >= (self.table.len() / 32).max(8))
     }
 
     fn hears_gossip(&self, row: &Row, step: &Step<'_>) -> bool {
@@ -371,12 +377,13 @@ impl Process {
         for (limits, after) in self.queues.limits.iter_mut().zip(after) {
             *limits = [limits[0].min(after), limits[1].max(after)];
         }
+        self.queues.sees_loss[1] = self.sees_loss(step);
         self.doubt_overflow(step.config);
         let has_news = self.queues.entries.values().any(|it| it.is_new);
         let mut packets = 0;
         for datagram in &step.outputs.datagrams {
             let is_gossip = datagram.explained == 0;
-            self.queues.update_limits(step.now);
+            self.queues.update_limits();
             if Correction::FairQueues.holds(&step.rules) {
                 self.queues.check_fairness(datagram, step)?;
             }
@@ -396,10 +403,10 @@ impl Process {
             ensure!(step.is_timeout || !is_gossip, "gossips between its rounds");
             packets += usize::from(is_gossip);
         }
-        self.queues.update_limits(step.now);
+        self.queues.update_limits();
         self.check_round(packets, has_news, step)?;
         self.queues.limits = after.map(|it| [it; 2]);
-        self.queues.update_limits(step.now);
+        self.queues.update_limits();
         // A probe in the same instant may have emptied the queue before the round.
         let is_old = |it: &Entry| !it.is_new && self.queues.is_sendable(it, step);
         if step.is_timeout && !self.queues.entries.values().any(is_old) {

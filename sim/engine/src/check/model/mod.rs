@@ -256,7 +256,7 @@ work = [
             Vec::from_iter(titles.map(|it| it.to_lowercase().replace(' ', "-").replace('/', "")));
         let missing = anchors.iter().filter(|it| !table.contains(&format!("#{it})")));
         assert_eq!(Vec::from_iter(missing), [""; 0], "add them to docs/internals/model.md");
-        assert!(super::SECTIONS.iter().all(|it| anchors.iter().any(|anchor| anchor == it.1)));
+        assert!(SECTIONS.iter().all(|it| anchors.iter().any(|anchor| anchor == it.1)));
     }
 
     /// Judges a world by the rules of another scenario.

@@ -222,7 +222,6 @@ impl Process {
             it.state == Some(MemberState::Alive)
                 && ![self.me, probe.target.node].contains(&it.profile.node)
         };
-        self.queues.note_loss(step);
         let mut asked = Vec::new();
         for datagram in 0..step.outputs.datagrams.len() {
             let datagram = &step.outputs.datagrams[datagram];
@@ -346,7 +345,6 @@ impl Process {
         let Some((seq_no, _)) = ping else {
             return Err(Stop::broken(format!("does not relay a ping for {}", request.node)));
         };
-        self.queues.note_loss(step);
         self.probes.relays.push(Relay {
             seq_no,
             requester: requester(&request.source, from),
@@ -380,6 +378,8 @@ impl Process {
             }
             if probe.widens_at.is_some() {
                 self.remind_leaver(probe.target.node, step)?;
+            } else {
+                self.queues.note_loss(step);
             }
             self.mass_failure.unanswered = 0;
             self.probes.change_health(-1, step.config);
@@ -392,6 +392,7 @@ impl Process {
             }
         } else if let Some(index) = self.probes.relays.iter().position(|it| it.seq_no == seq_no) {
             let Relay { requester, their_seq_no, .. } = self.probes.relays.remove(index);
+            self.queues.note_loss(step);
             ensure!(
                 take_ack(requester, their_seq_no, false, step),
                 "does not forward an ack to {requester}"
