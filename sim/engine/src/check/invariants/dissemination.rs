@@ -229,12 +229,7 @@ impl Checker {
         for (id, host, how) in missed {
             if self.open.remove(&id).is_some() {
                 finding.violate(at, || {
-                    format!(
-                        "{} never received event \"{}\"{how} (Lamport time {})",
-                        stage.host(host),
-                        id.1,
-                        id.0
-                    )
+                    format!("{} never received event \"{}\"{how}", stage.host(host), id.1)
                 });
             }
         }
