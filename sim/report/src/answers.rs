@@ -165,8 +165,11 @@ fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
             called
                 .into_iter()
                 .chain(split.into_iter().flatten())
+                // Only the first few are shown.
+                .chain(pool.false_positives().map(|_| false_positives(pool)))
                 .chain(recovery)
-                .chain([false_positives(pool), unseen(pool)])
+                .chain(pool.false_positives().is_none().then(|| false_positives(pool)))
+                .chain([unseen(pool)])
                 .collect()
         }
         Topic::Event => events(pool),

@@ -11,7 +11,6 @@ use uwasa_sim_engine::results::outcome::{InvariantOutcome, Outcome, Quantiles};
 use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::{Measure, in_zone};
 
-pub use releases::MARK;
 use releases::Release;
 
 const SCENARIO: &str = "scenario: ";
@@ -166,7 +165,7 @@ pub struct Difference {
 }
 
 pub fn difference(kept: &str, new: &str) -> Difference {
-    let release = Release::of(if significant(kept).is_empty() { MARK } else { kept });
+    let release = Release::of(&significant(kept));
     let [kept, new] = [kept, new]
         .map(|it| Vec::from_iter(significant(it).into_iter().filter_map(|it| release.adapt(it))));
     let (mut all, mut differs) = (Difference::default(), false);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use uwasa_sim_engine::results::Summary;
 use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::run::{Options, run};
-use uwasa_sim_report::snapshot::{MARK, difference};
+use uwasa_sim_report::snapshot::difference;
 use uwasa_sim_report::terminal::{self, Style};
 use uwasa_sim_scenario::Spec;
 
@@ -162,9 +162,11 @@ fn a_sweep_draws_lines_or_a_heat_map() {
 fn only_a_figure_that_the_release_of_a_snapshot_lacked_is_a_note() {
     let of_0_1_3 = "scenario: s\n  verdict: PASS over 2 seeds\n";
     let of_0_1_4 = &format!("{of_0_1_3}  flaps: 0\n");
-    let (of_0_1_5, now) =
-        (format!("{of_0_1_4}# figures: 3\n"), format!("{of_0_1_4}  undetected splits: 1\n"));
-    assert!(of_0_1_5.contains(MARK), "add a file with the new mark");
+    let (of_0_1_5, now) = (
+        format!("{of_0_1_4}  undetected splits: 0\n"),
+        format!("{of_0_1_4}  undetected splits: 1\n"),
+    );
+
     for (kept, notes) in [(of_0_1_3, 2), (of_0_1_4, 1), (&of_0_1_5, 0)] {
         let found = difference(kept, &now);
         assert_eq!((found.notes.len(), found.lines.is_empty()), (notes, notes > 0));

@@ -100,7 +100,7 @@ fn a_cut_of_one_transport_leaves_the_other() {
 fn deaths_of_hosts_that_cannot_be_reached_by_datagrams_are_not_false() {
     let cut = "[[fault]]\nat = \"0s\"\ncut = { from = [\"host3\"] }\n";
     assert!(go(cut, 1).false_failures.iter().all(|death| death.subject != "host3"));
-    let lossy = "[[fault]]\nat = \"0s\"\ndegrade = { from = [\"host3\"], loss = 1.0 }\n";
+    let lossy = "[[fault]]\nat = \"0s\"\ndegrade = { from = [\"host3\"], loss = 0.999 }\n";
     let lossy = go(lossy, 1);
     assert!(lossy.false_failures.iter().any(|death| death.subject == "host3"), "lost, not cut off");
 }

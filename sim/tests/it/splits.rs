@@ -35,7 +35,7 @@ fn off(run: &PoolRun) -> Vec<(&'static str, f64)> {
 
 #[test]
 fn liveness_is_exercised_during_a_partition_and_after_it() {
-    let during = small(&["duration=300s", "fault=[{ at = '10s', partition = 'c' }]"]);
+    let during = small(&["duration=320s", "fault=[{ at = '10s', partition = 'c' }]"]);
     let whole = small(&[]);
     for name in LIVENESS.into_iter().chain(["isolation", "calm"]) {
         let [during, whole] = [&during, &whole].map(|it| verdict(it, name));

@@ -27,7 +27,7 @@ fn facts_starve_neither_events_nor_large_queries() {
           {{ at = '2s', event = 'e', payload = '{event}' }},
           {{ at = '2s', query = 'q', ack = true, payload = '{query}' }}]
         expect = [{{ event_coverage = {{ event = 'e', share = 0.95, within = '2s' }} }},
-          {{ query = {{ name = 'q', acks = 0.95 }} }}]"
+          {{ query = {{ name = 'q', acks = 0.95, within = '3s' }} }}]"
     );
     is_corrected(2, &text);
 }

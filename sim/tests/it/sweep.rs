@@ -120,7 +120,10 @@ fn shards_merge_to_the_bytes_of_one_sweep_and_jobs_change_nothing() {
     sweep(&dir, "again", &["--jobs", "3"]);
     assert_eq!(content(&dir.join("whole")), content(&dir.join("again")));
     let names: Vec<String> = content(&dir.join("whole")).into_iter().map(|it| it.0).collect();
-    assert_eq!(names, ["results.jsonl", "sweep.json", "table.csv", "table.md"]);
+    assert_eq!(
+        names,
+        ["held.png", "held.svg", "results.jsonl", "sweep.json", "table.csv", "table.md"]
+    );
     for shard in ["1/3", "2/3", "3/3"] {
         sweep(&dir, &format!("part{}", &shard[..1]), &["--shard", shard, "--quiet"]);
     }

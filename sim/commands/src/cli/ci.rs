@@ -111,14 +111,13 @@ impl Snapshot<'_> {
     pub(super) fn settle(&self, new: &str, console: &mut Console) -> Compared {
         let snapshot::Difference { lines: difference, notes } =
             snapshot::difference(&self.kept, new);
-        let is_outdated = self.bless && !self.kept.contains(snapshot::MARK);
+        let is_outdated = self.bless && !notes.is_empty();
         let (exit, what) = if difference.is_empty() && !is_outdated {
             (Exit::Met, "matches")
         } else if !self.bless {
             (Exit::Missed, "differs (- the file, + this run); to accept this run, add --bless")
         } else {
-            let written =
-                write("--snapshot", self.file, &format!("{new}{}\n", snapshot::MARK), console);
+            let written = write("--snapshot", self.file, new, console);
             written.map_or_else(|exit| (exit, "is not written"), |()| (Exit::Met, "is written"))
         };
         Compared {

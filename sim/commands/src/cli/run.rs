@@ -159,7 +159,7 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
         console.json(document);
     }
     let exit = args.junit.write(&all.suites, console).err().unwrap_or(exit);
-    if !args.json && (exit == Exit::Missed || !args.quiet) {
+    if !args.json && !args.quiet {
         let is_complete = all.snapshots.len() == scenarios.len() && exit != Exit::Failed;
         console.line("");
         console.line(all.verdict.line(is_complete, all.snapshot_differs));

@@ -1,8 +1,5 @@
 //! Which lines of a snapshot the release that wrote a file did not have.
 
-/// The last line of a file. Raise its number with each entry of [`ADDED`].
-pub const MARK: &str = "# figures: 3";
-
 /// The beginnings of the lines that 0.1.4 and 0.1.5 have added.
 const ADDED: [&[&str]; 2] = [
     &[
@@ -13,8 +10,10 @@ const ADDED: [&[&str]; 2] = [
         "split detected:",
         "split merged:",
     ],
-    &["never happened,", "split detected: never", "undetected splits:", "unmerged splits:"],
+    &["never happened,", NEVER_DETECTED, "undetected splits:", "unmerged splits:"],
 ];
+/// 0.1.4 had this line only for some splits.
+const NEVER_DETECTED: &str = "split detected: never";
 /// The invariants that 0.1.4 has added.
 const ADDED_INVARIANTS: [&str; 2] = ["isolation", "protocol"];
 const NOT_EXERCISED: &str = "invariants not exercised: ";
@@ -24,12 +23,15 @@ const NOT_EXERCISED: &str = "invariants not exercised: ";
 pub(super) struct Release(usize);
 
 impl Release {
-    /// Files before 0.1.5 have no mark. Every one of 0.1.4 has flaps.
-    pub(super) fn of(file: &str) -> Self {
-        let value = |key| file.split(['\n', '\r']).find_map(|it| it.trim_start().strip_prefix(key));
-        let marked =
-            value("# figures:").and_then(|it| it.trim().parse::<usize>().ok()?.checked_sub(1));
-        Self(marked.unwrap_or(value("flaps:").is_some().into()))
+    /// The latest release of which the file has a line. Every file since 0.1.4 has flaps, and an empty one lacks nothing.
+    pub(super) fn of(lines: &[String]) -> Self {
+        let has = |added: &&[&str]| {
+            lines.is_empty()
+                || lines.iter().any(|line| {
+                    added.iter().any(|it| *it != NEVER_DETECTED && line.starts_with(it))
+                })
+        };
+        Self(ADDED.iter().rposition(has).map_or(0, |it| it + 1))
     }
 
     pub(super) fn lacks(self, line: &str) -> bool {
