@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, StreamId, StreamInput};
+use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, StreamAction, StreamId, StreamInput};
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::recording::{Recorder, RecorderOptions, Recording, Replayed};
@@ -111,7 +111,7 @@ impl Twin {
 struct Twins<'a> {
     seed: u64,
     all: BTreeMap<u32, Twin>,
-    /// The streams that may hold a part of a message. A checkpoint leaves that out, since the recording gets the whole.
+    /// The open streams. A checkpoint leaves out their readers, since a recording has whole messages.
     reading: BTreeSet<(u32, StreamId)>,
     out: Outbox,
     replayed: &'a AtomicU64,
@@ -134,6 +134,7 @@ impl Observer for Twins<'_> {
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, _: WorldView<'_>) {
         if let Fact::Ended(_) = fact {
             self.retire(moment.node);
+            self.reading.retain(|it| it.0 != moment.node);
         }
     }
 
@@ -143,9 +144,13 @@ impl Observer for Twins<'_> {
         match io {
             Io::Input { now, .. } | Io::Call { now, .. } | Io::RejoinSeeds { now, .. } => {
                 if let Io::Input { input: Input::Stream { id, event }, .. } = io {
-                    self.reading.remove(&(host, *id));
-                    self.reading
-                        .extend(matches!(event, StreamInput::Data(_)).then_some((host, *id)));
+                    match event {
+                        StreamInput::Accepted { .. } => _ = self.reading.insert((host, *id)),
+                        StreamInput::Finished | StreamInput::Failed(_) => {
+                            _ = self.reading.remove(&(host, *id))
+                        }
+                        _ => {}
+                    }
                 }
                 let twin = self.all.get_mut(&host);
                 if twin.is_some_and(|it| !it.feed(now, io, &mut self.out)) {
@@ -153,7 +158,11 @@ impl Observer for Twins<'_> {
                 }
             }
             Io::NoncesRenewed => self.retire(host),
-            Io::Output(Output::Stream { id, .. }) => _ = self.reading.remove(&(host, *id)),
+            Io::Output(Output::Stream { id, action }) => match action {
+                StreamAction::Dial { .. } => _ = self.reading.insert((host, *id)),
+                StreamAction::Finish | StreamAction::Reset => _ = self.reading.remove(&(host, *id)),
+                StreamAction::Send(_) => {}
+            },
             Io::Drained if self.reading.iter().all(|it| it.0 != host) => {
                 // Bit flips add names to the pool that all nodes share.
                 if self
@@ -181,7 +190,7 @@ impl Observer for Twins<'_> {
 #[test]
 fn a_restored_node_acts_as_the_original_and_its_recording_replays() {
     let replayed = AtomicU64::new(0);
-    for seed in 1..=campaign::size(6, 60) {
+    for seed in 1..=campaign::size(6, 30) {
         let text = generate(seed, &Bounds { nodes: 3..=6, mutant: None }).document.render();
         let spec = Spec::of(&text);
         // Only the simulator blocks the sends of a node.

@@ -166,9 +166,7 @@ fn compare_events(log: &Log, run: &PoolRun) -> usize {
             .events
             .iter()
             .filter(|it| (&it.name, it.sent_at) == (&spread.name, spread.sent_at));
-        // The log takes equal events for one.
-        let note = format!("event `{}` sent at", spread.name);
-        if twins.count() > 1 || run.result.notes.iter().any(|it| it.starts_with(&note)) {
+        if twins.count() > 1 {
             continue;
         }
         let stop =

@@ -147,6 +147,8 @@ impl Events {
         } else if let Some(sending) = self.sending
             && self.sent[sending as usize].from == node
             && *self.sent[sending as usize].name == *event.name
+// An older event of that name may leave the coalescer first.
+&& self.paths.iter().all(|&(ltime, path)| path != EventPath::Local || ltime == event.ltime)
         {
             self.sending = None;
             self.file(key, sending);
