@@ -180,7 +180,7 @@ fn both_sides(
     };
     let mut sides = Vec::new();
     for spec in scenarios {
-        sides.push(batch.runs(spec, &seeds, "seeds", console)?.0);
+        sides.push(batch.runs(spec, &seeds, console)?.0);
     }
     let finished =
         |side: &[Run]| side.iter().map(|it| it.root().result.seed).collect_tree::<BTreeSet<u64>>();

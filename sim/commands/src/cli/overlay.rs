@@ -54,7 +54,7 @@ pub(super) fn overlay(args: &OverlayArgs, program: &Program, console: &mut Conso
     let batch =
         Batch { plugin: program.plugin, jobs: None, history: None, quiet: false, stop: &stop };
     let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
-    let results: Vec<_> = match batch.runs(&configured.spec, seeds, "seeds", console) {
+    let results: Vec<_> = match batch.runs(&configured.spec, seeds, console) {
         Ok((runs, _)) if runs.is_empty() => return Exit::Met,
         Ok((runs, _)) => runs.into_iter().map(|it| it.into_root().result).collect(),
         Err(exit) => return exit,

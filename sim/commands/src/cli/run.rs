@@ -308,8 +308,7 @@ fn simulate<'s>(
         return Ok(summary);
     }
     if let Some(serf) = spec.with_serf_rules() {
-        let noun = "seeds again under Serf's rules, for the chart";
-        let (runs, _) = Batch { history: None, ..batch }.runs(&serf, seeds, noun, console)?;
+        let (runs, _) = Batch { history: None, ..batch }.runs(&serf, seeds, console)?;
         summary.root_mut().under_serf = runs.into_iter().map(|it| it.into_root().result).collect();
     }
     if history.is_some() {

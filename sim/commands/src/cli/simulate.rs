@@ -28,12 +28,11 @@ pub(super) struct Batch<'a> {
 }
 
 impl Batch<'_> {
-    /// The seeds that finish before an interrupt. The progress calls them `noun`.
+    /// The seeds that finish before an interrupt.
     pub(super) fn runs(
         &self,
         spec: &Spec,
         seeds: &[u64],
-        noun: &'static str,
         console: &mut Console,
     ) -> Result<(Vec<Run>, Timing), Exit> {
         let _watch = memory::admit(Footprint::of(spec), least_bytes(spec), console)?;
@@ -43,7 +42,8 @@ impl Batch<'_> {
             console.error(format!("{}: {limited}", root.name));
         }
         let (started, total) = (Instant::now(), root.duration.saturating_mul(seeds.len() as u64));
-        let work = progress::Work { name: root.name.clone(), noun, runs: seeds.len(), total };
+        let work =
+            progress::Work { name: root.name.clone(), noun: "seeds", runs: seeds.len(), total };
         let runs = progress::shown_work(work, self.quiet, self.stop, |progress| {
             run_seeds(spec, self.plugin, seeds, threads, self.history, progress)
         });
@@ -65,7 +65,7 @@ impl Batch<'_> {
         seeds: &[u64],
         console: &mut Console,
     ) -> Result<Summary<'s>, Exit> {
-        let (runs, timing) = self.runs(spec, seeds, "seeds", console)?;
+        let (runs, timing) = self.runs(spec, seeds, console)?;
         let note = interruption(&runs, seeds).map(|text| Note { text, first_seed: 0, seeds: 0 });
         let mut summary = Summary::new(spec, runs, &timing);
         summary.root_mut().outcome.notes.splice(..0, note);
