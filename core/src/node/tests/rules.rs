@@ -152,23 +152,22 @@ fn a_member_that_takes_turns_finds_either_peer_after_it_lost_its_state() {
 }
 
 #[test]
-fn a_merge_is_followed_by_two_push_pulls_after_its_gossip() {
+fn a_merge_shortens_the_push_pull_period() {
     let mut wire = quiet(forgetful(true), 40);
     wire.cut_at = 20;
     wire.run(seconds(600));
     wire.cut_at = 0;
-    wire.run(seconds(14));
-    assert!(wire.is_whole());
     let next = |wire: &Wire, node| wire.node(node).timers.next_of(TimerKind::PushPull);
     let mut started = [0; 40];
-    for _ in 14..50 {
+    for _ in 0..40 {
         let before: Vec<_> = (0..40).map(|node| next(&wire, node)).collect();
         wire.run(seconds(1));
         for (count, timer) in started.iter_mut().zip(before) {
             *count += u32::from(timer.is_some_and(|(at, _)| at <= wire.now));
         }
     }
-    assert_eq!(started, [2; 40]);
+    assert!(wire.is_whole() && started.iter().all(|it| (2..=7).contains(it)), "{started:?}");
+    assert!(started.iter().sum::<u32>() > 100, "{started:?}");
 }
 
 #[test]
