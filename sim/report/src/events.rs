@@ -1,24 +1,33 @@
 //! The user events of all seeds, by name.
 
-use std::collections::BTreeMap;
-
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{grouped, reached, seconds};
 use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::statistic::{Sample, Statistic};
+use uwasa_sim_engine::results::statistic::Statistic;
 
 /// The time until each event had reached all live nodes. Names with lost events come first, then the order is that of sending.
 pub(super) fn by_name<'a>(pool: &'a PoolSummary<'_>) -> Vec<(&'a str, Statistic)> {
-    let (mut places, mut all) = (BTreeMap::new(), Vec::<(&str, Vec<Sample>)>::new());
-    for it in pool.results.iter().flat_map(|it| &it.events) {
-        let place = *places.entry(it.name.as_str()).or_insert(all.len());
-        all.extend((place == all.len()).then(|| (it.name.as_str(), Vec::new())));
-        all[place].1.push(reached(&it.delays, it.audience, 1_000).map(seconds).into());
+    // A map would add more code to this unoptimized crate.
+    let mut events = Vec::new();
+    for result in &pool.results {
+        for it in &result.events {
+            events.push((events.len(), it));
+        }
     }
-    let mut all =
-        Vec::from_iter(all.into_iter().map(|it| (it.0, Statistic::of(&mut it.1.into_iter()))));
-    all.order_by_key(|it| (it.1.quantiles().never == 0, places[it.0]));
-    all
+    events.order_by_key(|it| (it.1.name.as_str(), it.0));
+    let mut all = Vec::new();
+    for same in events.chunk_by(|one, other| one.1.name == other.1.name) {
+        let times = &mut same
+            .iter()
+            .map(|(_, it)| reached(&it.delays, it.audience, 1_000).map(seconds).into());
+        all.push((same[0].0, same[0].1.name.as_str(), Statistic::of(times)));
+    }
+    all.order_by_key(|it| (it.2.quantiles().never == 0, it.0));
+    let mut named = Vec::new();
+    for (_, name, times) in all {
+        named.push((name, times));
+    }
+    named
 }
 
 pub(super) fn in_words(times: &Statistic) -> String {

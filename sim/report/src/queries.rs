@@ -1,5 +1,6 @@
 //! The figure of how queries are acked and answered.
 
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{counted, reached, seconds, trimmed};
 use uwasa_sim_engine::results::metrics::{QuerySpread, Replies, SeedResult};
 use uwasa_sim_scenario::named;
@@ -166,7 +167,7 @@ impl Span {
 /// When the asking nodes stop waiting. Only the first says what it is: there is little room.
 fn deadlines(groups: &[&Group<'_>]) -> Vec<Flag> {
     let mut ends: Vec<f64> = groups.iter().filter_map(|group| group.deadline()).collect();
-    ends.sort_by(f64::total_cmp);
+    ends.order_by(f64::total_cmp);
     ends.dedup_by(|one, two| (*one - *two).abs() < 1e-6);
     let word = if ends.len() > 1 { "deadlines: " } else { "deadline: " };
     let words = std::iter::once(word).chain(std::iter::repeat(""));

@@ -1,5 +1,6 @@
 //! The arithmetic of charts: percentile bands over seeds, and downsampling of curves.
 
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{Nanos, count, quantile, seconds};
 
 /// What a band over seeds shows at one place.
@@ -15,7 +16,7 @@ pub struct Fan {
 
 /// The fan of some numbers, in any order; `None` if there are none.
 pub fn fan(values: &mut [f64]) -> Option<Fan> {
-    values.sort_by(f64::total_cmp);
+    values.order_by(f64::total_cmp);
     Some(Fan {
         low: quantile(values, 50)?,
         mid: quantile(values, 500)?,
@@ -86,7 +87,7 @@ mod tests {
             mut values in prop::collection::vec(0.0..10.0_f64, 0..3_000),
             never in 0_usize..10,
         ) {
-            values.sort_by(f64::total_cmp);
+            values.order_by(f64::total_cmp);
             let total = values.len() + never;
             let stairs = staircase(&values, total, 8.0, 400);
             prop_assert!(stairs.len() <= 804);

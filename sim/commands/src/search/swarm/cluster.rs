@@ -59,7 +59,8 @@ pub fn generate_cluster(seed: u64, bounds: &Bounds) -> Generated {
 /// `corners`: the chance of one of [`corners::ALL`] where there is no other incident, and then that of operations, in percent.
 pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generated {
     let draws = Draws::new(seed);
-    let mut labels = BTreeSet::from(["servers"]);
+    let mut labels = BTreeSet::new();
+    labels.insert("servers");
     let mut fate = draws.of(INCIDENT);
     let fits = |it: &incidents::Incident| it.servers + it.spare <= *bounds.nodes.end() as usize;
     let incident = fate.percent(14).then(|| fate.pick(&incidents::ALL));

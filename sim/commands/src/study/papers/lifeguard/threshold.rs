@@ -1,6 +1,7 @@
 //! The threshold experiment: how soon members that stop answering are found out.
 
 use serde::Serialize;
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{quantile, seconds};
 use uwasa_sim_engine::results::analytic::DetectionFloor;
 use uwasa_sim_scenario::Nanos;
@@ -64,8 +65,8 @@ fn measure(lab: &Lab<'_>, configuration: &Configuration) -> Result<Latency, Pape
             }
         }
     }
-    firsts.sort_by(f64::total_cmp);
-    lasts.sort_by(f64::total_cmp);
+    firsts.order_by(f64::total_cmp);
+    lasts.order_by(f64::total_cmp);
     let at = |values: &[f64], permille| quantile(values, permille).unwrap_or(f64::NAN);
     Ok(Latency {
         configuration: configuration.name,
