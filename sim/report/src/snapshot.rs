@@ -2,7 +2,8 @@
 
 mod releases;
 
-use similar::{Algorithm, ChangeTag};
+use similar::ChangeTag;
+use similar::algorithms::{Capture, Compact, Replace, myers};
 use uwasa_core::text::shown;
 use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::metric_table::{BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk};
@@ -169,7 +170,12 @@ pub fn difference(kept: &str, new: &str) -> Difference {
     let [kept, new] = [kept, new]
         .map(|it| Vec::from_iter(significant(it).into_iter().filter_map(|it| release.adapt(it))));
     let (mut all, mut differs) = (Difference::default(), false);
-    for (tag, lines) in similar::utils::diff_slices(Algorithm::Myers, &kept, &new) {
+    // The library's shorter call would compile all its algorithms.
+    let (kept, new) = (&kept[..], &new[..]);
+    let mut hook = Compact::new(Replace::new(Capture::new()), kept, new);
+    let Ok(()) = myers::diff(&mut hook, kept, 0..kept.len(), new, 0..new.len());
+    let changes = hook.into_inner().into_inner().into_ops();
+    for (tag, lines) in changes.iter().flat_map(|it| it.iter_slices(kept, new)) {
         for line in lines {
             let is_heading = line.starts_with(SCENARIO) || line.starts_with(DATACENTER);
             if tag == ChangeTag::Insert && release.lacks(line) {
