@@ -24,13 +24,15 @@ fn a_recording_of_format_1_replays_and_makes_a_report() {
 }
 
 #[test]
-fn a_recording_that_names_its_release_replays() {
-    let (dir, file) = (folder("files-flight-release"), stored("recording-0.1.5.flight"));
-    let output = sim(&dir, &["replay", file.to_str().expect("UTF-8"), "--out", "out"]);
-    assert!(
-        output.status.success() && text(&output.stdout).contains("no divergence"),
-        "{output:?}"
-    );
+fn recordings_with_a_release_number_or_forgotten_names_replay() {
+    let dir = folder("files-flight-release");
+    for file in ["recording-0.1.5.flight", "recording-free-names.flight"].map(stored) {
+        let output = sim(&dir, &["replay", file.to_str().expect("UTF-8"), "--out", "out"]);
+        assert!(
+            output.status.success() && text(&output.stdout).contains("no divergence"),
+            "{output:?}"
+        );
+    }
 }
 
 #[test]
