@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use uwasa_testkit::wait::wait_for;
 
 use crate::support::agent::{Agent, call};
@@ -19,10 +19,22 @@ fn gauge(agent: &Agent, name: &str) -> u64 {
     found.and_then(|it| it["Value"].as_u64()).expect("the gauge exists")
 }
 
+/// Whether an agent has closed a connection whose unread responses left others without room.
+fn has_evicted(agent: &Agent) -> bool {
+    let totals = agent.send("GET", "/v1/agent/metrics?format=prometheus", &Value::Null).text();
+    let count = totals.lines().find_map(|it| it.strip_prefix("consul_responses_evicted "));
+    count.is_some_and(|it| it != "0")
+}
+
 #[test]
 #[ignore = "renders 450 MB, too slowly beside other tests; runs in `.ci/run slow-tests`"]
 fn unread_responses_stay_within_the_budget_and_give_way_to_a_caller_that_reads() {
-    let cluster = Cluster::new(1, 1);
+    let mut cluster = Cluster::prepared(1, 1);
+    for agent in &mut cluster.agents {
+        agent.config["telemetry"] = json!({"prometheus_retention_time": "10m"});
+    }
+    cluster.start();
+    cluster.settled();
     let server = &cluster.agents[0];
     for key in 0..10 {
         server.write(&format!("/v1/kv/{TREE}/{key}"), &"x".repeat(500_000));
@@ -36,9 +48,12 @@ fn unread_responses_stay_within_the_budget_and_give_way_to_a_caller_that_reads()
             stream
         };
         let unread: Vec<_> = (2..TREE.len()).map(ask).collect();
+        // If rendering is slow, the first callers have stalled by the time that the share of their address is full. One is
+        // evicted at once, so a poll rarely sees the last body.
         wait_for("reads wait for room", || {
-            (gauge(agent, "responses.bytes") >= 48 << 20 && gauge(server, "render.queued") > 0)
-                .then_some(())
+            has_evicted(agent)
+                && gauge(agent, "responses.bytes") + expected.len() as u64 >= 48 << 20
+                && gauge(server, "render.queued") > 0
         });
         assert_eq!(agent.get("/v1/kv/?keys")[0], format!("{TREE}/0"));
         let gzip = [("Accept-Encoding".to_owned(), "gzip".to_owned())];
