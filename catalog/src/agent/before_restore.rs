@@ -18,6 +18,11 @@ pub(super) fn is_unused(store: &Store) -> bool {
 }
 
 impl Agent {
+    /// See [`Hello::awaits_restore`](crate::rpc::Hello::awaits_restore).
+    pub(super) fn lacks_restore(&self) -> bool {
+        self.settings.awaits_restore && self.view.has_state() && is_unused(&self.view.store)
+    }
+
     pub(super) fn needs_restore(&self, task: &Task) -> bool {
         let store = &*self.view.store;
         if !self.settings.awaits_restore

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, MILLISECOND};
 
-use super::cluster_pin::{ClusterPin, LEADER_TIMEOUT};
+use super::choice::{Chooser, REVIEW_INTERVAL};
 use super::join::Contact;
 use super::known_servers::KnownServers;
 use super::links::{ELECTION_GRACE, Link, Open, PROBE_TIMEOUT};
@@ -16,7 +16,7 @@ use super::timers::Timer;
 use super::{Agent, LinkId, MemberStatus, Output};
 use crate::entry::{Peer, ServerId};
 use crate::mutant::Mutant;
-use crate::replica::Health;
+use crate::replica::{ClusterId, Health};
 use crate::rpc::{Hello, Message, RpcRequest};
 use crate::server;
 use crate::storage::Files;
@@ -30,9 +30,11 @@ const FAILED_TIMEOUT: u64 = 1_000 * MILLISECOND;
 pub(super) struct Discovery {
     /// The servers of this datacenter, by name.
     servers: BTreeMap<String, (SocketAddr, Health)>,
-    pub(super) pin: ClusterPin,
-    /// This client has worked with Consul's servers, and has not left them since.
-    pub(super) is_bound_to_consul: bool,
+    /// Only a client uses it.
+    pub(super) chooser: Chooser,
+    /// On a server: the servers whose cluster has come from another one, with that one's id.
+    successors: BTreeMap<String, ClusterId>,
+    /// What the data directory has.
     pub(super) known: KnownServers,
     /// The names in the Raft configuration that have left or become clients. They stay here when gossip prunes them.
     retired: BTreeSet<String>,
@@ -43,11 +45,10 @@ pub(super) struct Discovery {
 impl Discovery {
     pub(super) fn new(files: Option<&dyn Files>) -> Self {
         let known = files.map(KnownServers::read).unwrap_or_default();
-        let pin = ClusterPin::new(known.cluster, known.rivals.clone());
         Self {
             servers: BTreeMap::new(),
-            pin,
-            is_bound_to_consul: known.is_consul,
+            chooser: Chooser::new(known.clone()),
+            successors: BTreeMap::new(),
             known,
             retired: BTreeSet::new(),
             next: Instant::ZERO,
@@ -58,9 +59,14 @@ impl Discovery {
         self.servers.get(name).is_some_and(|(_, health)| *health == Health::Alive)
     }
 
-    /// The live servers, except those of another cluster.
+    /// The live servers that a client may call.
     pub(super) fn usable(&self) -> impl Iterator<Item = (&String, SocketAddr)> {
-        self.living().filter(|(_, addr)| !self.pin.is_stranger(*addr))
+        self.living().filter(|(name, _)| self.chooser.admits(name))
+    }
+
+    /// A server whose cluster was moved, recovered or copied from this one. It counts until it leaves gossip, also while it is down.
+    pub(super) fn successor_of(&self, cluster: Option<ClusterId>) -> Option<&String> {
+        self.successors.iter().find(|(_, from)| Some(**from) == cluster).map(|(name, _)| name)
     }
 
     fn living(&self) -> impl Iterator<Item = (&String, SocketAddr)> {
@@ -94,20 +100,50 @@ impl Agent {
     #[must_use]
     pub fn contact(&self, now: Instant) -> Contact {
         let is_waiting = self.is_server() && self.view.status.servers.voters().next().is_none();
-        let is_own = |(name, _): (&String, _)| *name == self.settings.context.node;
+        let is_useless = |(name, _): (&String, _)| {
+            *name == self.settings.context.node
+                || !self.is_server() && !self.discovery.chooser.admits(name)
+        };
         if self.is_connected(now) && (self.is_server() || self.discovery.living().next().is_some())
         {
             Contact::Full
-        } else if is_waiting || self.discovery.living().all(is_own) {
+        } else if is_waiting || self.discovery.living().all(is_useless) {
             Contact::Lost
         } else {
             Contact::Partial
         }
     }
 
+    /// Reviews which cluster a client uses. Returns whether it must change its links.
+    fn choose_cluster(&mut self) -> bool {
+        if self.is_server() {
+            return false;
+        }
+        let chooser = &mut self.discovery.chooser;
+        let review =
+            chooser.review(self.members.all(), &mut self.links, &mut self.outputs, self.now);
+        let has_stranger = self.links.dialled.values().any(|it| !chooser.admits(&it.name));
+        self.consul.has_fetched &= !review.is_changed;
+        self.follow_kind();
+        if review.needs_sync {
+            self.request_sync(true);
+        }
+        if review.is_open {
+            self.timers.advance(Timer::OtherServers, self.now.plus_nanos(REVIEW_INTERVAL));
+        }
+        review.is_changed || has_stranger
+    }
+
+    /// Follows news of the servers that has not come from gossip.
+    pub(super) fn review_cluster(&mut self) {
+        if self.choose_cluster() {
+            self.discover();
+        }
+    }
+
     /// Follows a change of the servers in gossip.
     pub(super) fn discover(&mut self) {
-        self.choose_kind();
+        self.choose_cluster();
         let (own, is_server) = (&self.settings.context.node, self.is_server());
         let servers = self.members.all().filter_map(|member| {
             let health = match member.status {
@@ -132,7 +168,9 @@ impl Agent {
         let is_wanted = |link: &Link| {
             self.discovery.servers.get(&link.name).is_some_and(|(addr, health)| {
                 let may_work = *health == Health::Failed && link.open.is_some();
-                *addr == link.addr && (*health == Health::Alive || is_server || may_work)
+                let is_admitted = || self.discovery.chooser.admits(&link.name);
+                *addr == link.addr
+                    && (is_server || (*health == Health::Alive || may_work) && is_admitted())
             })
         };
         let gone = self.links.dialled.iter().filter(|(_, link)| !is_wanted(link));
@@ -143,6 +181,8 @@ impl Agent {
         if !is_server {
             return self.probe_failed_servers();
         }
+        let Discovery { servers, successors, .. } = &mut self.discovery;
+        successors.retain(|name, _| servers.get(name).is_some_and(|it| it.1 != Health::Left));
         let peers = self.view.status.servers.all().map(|(_, peer)| peer);
         self.discovery.retired = peers
             .filter(|peer| self.has_retired(peer))
@@ -234,11 +274,10 @@ impl Agent {
         if self.is_server() || self.links.is_settled() {
             return;
         }
-        self.discovery.pin.update(&self.discovery.servers);
         let may_wait = self.links.has_leader(self.now) || self.now < self.discovery.next;
         if self.links.dialled.is_empty() || !may_wait {
             let free: Vec<_> =
-                self.discovery.living().filter(|(name, _)| !self.has_link(name)).collect();
+                self.discovery.usable().filter(|(name, _)| !self.has_link(name)).collect();
             if !free.is_empty() {
                 let (name, addr) = free[self.rng.index(free.len())];
                 self.dial(name.clone(), addr);
@@ -297,6 +336,7 @@ impl Agent {
             leaderless: None,
             pinged: None,
             waits: None,
+            is_empty: false,
         });
         if *sent != self.hello {
             self.send(link, Message::Hello(self.hello.clone()));
@@ -309,26 +349,32 @@ impl Agent {
     /// Handles a greeting on a dialled link.
     fn meet(&mut self, link: LinkId, hello: Hello) {
         let is_server = self.is_server();
-        let Some(Link { name, addr, open: Some(open) }) = self.links.dialled.get_mut(&link) else {
+        let Some(Link { name, open: Some(open), .. }) = self.links.dialled.get_mut(&link) else {
             return;
         };
         (open.waits, open.is_stranger) =
             (hello.waits.clone(), hello.is_stranger_to(self.hello.cluster));
-        if is_server
-            && (open.is_stranger
-                || self.settings.mutant.is(Mutant::OldServersBootAgain)
-                || self.links.holders.admit(name, &hello, &|it| self.discovery.is_alive(it)))
+        open.is_empty = hello.is_empty || hello.cluster.is_none() && !self.consul.are_used;
+        if !is_server {
+            self.discovery.chooser.on_greeting(name, &hello);
+            self.review_cluster();
+            if self.links.open(link).is_some() {
+                self.meet_acls(&hello);
+                // The server may have lost its entries for this node.
+                self.request_sync(true);
+            }
+            return;
+        }
+        match self.hello.cluster.filter(|own| hello.succeeds(Some(*own))) {
+            Some(own) => self.discovery.successors.insert(name.clone(), own),
+            None => self.discovery.successors.remove(name),
+        };
+        if open.is_stranger
+            || self.settings.mutant.is(Mutant::OldServersBootAgain)
+            || self.links.holders.admit(name, &hello, &|it| self.discovery.is_alive(it))
         {
             self.tell_server(server::Input::Hello(hello));
-        } else if !is_server && self.discovery.pin.admits(*addr, &hello) {
-            self.meet_acls(&hello);
-            self.remember_servers();
-            // The server may have lost its entries for this node.
-            self.request_sync(true);
         } else {
-            if !is_server {
-                self.timers.advance(Timer::OtherServers, self.now.plus_nanos(LEADER_TIMEOUT / 2));
-            }
             self.outputs.push_back(Output::Close(link));
             self.on_closed(link);
         }
@@ -341,6 +387,7 @@ impl Agent {
             self.choose_server();
             if was_open {
                 self.after_link_loss(link);
+                self.review_cluster();
             }
         } else {
             self.on_caller_gone(link);
@@ -375,6 +422,10 @@ impl Agent {
             Message::Leaderless(_) if self.settings.mutant.is(Mutant::ClientOfCutServer) => {}
             Message::Leaderless(is_leaderless) => {
                 open.leaderless = is_leaderless.then_some(self.now);
+                if let Some(Link { name, .. }) = self.links.dialled.get(&link) {
+                    self.discovery.chooser.on_leaderless(name, is_leaderless);
+                }
+                self.review_cluster();
                 if is_leaderless {
                     self.timers.advance(Timer::CutOff, self.now.plus_nanos(ELECTION_GRACE));
                     self.choose_server_soon();

@@ -99,7 +99,7 @@ pub enum ClusterError {
     #[doc(hidden)]
     #[error("{0}")]
     Full(String),
-    /// [`Self::NoLeader`], with the reason for which a server waits.
+    /// [`Self::NoLeader`], with its cause, such as the reason for which a server waits.
     #[doc(hidden)]
     #[error("{NO_LEADER}: {0}")]
     ServerWaits(String),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::links::{ELECTION_GRACE, PROBE_TIMEOUT};
+use super::readiness::NotReady;
 use super::response::Content;
 use super::task::{Origin, Purpose, Remote, Task, Wait, Watch};
 use super::timers::Timer;
@@ -97,7 +98,11 @@ impl Agent {
     }
 
     pub(super) fn unavailable(&self) -> ClusterError {
-        if self.knows_servers() {
+        if let Some(doubt) = self.discovery.chooser.doubt() {
+            ClusterError::ServerWaits(doubt)
+        } else if let Some(name) = self.discovery.successor_of(self.hello.cluster) {
+            ClusterError::ServerWaits(NotReady::Succeeded(name.clone()).to_string())
+        } else if self.knows_servers() {
             self.waiting_servers().next().map_or(ClusterError::NoLeader, ClusterError::ServerWaits)
         } else {
             ClusterError::NoServer

@@ -78,8 +78,8 @@ impl Agent {
         if hello.id != self.hello.id || hello.is_stranger_to(self.hello.cluster) {
             self.reconnect();
         }
-        let hello =
-            Hello { datacenter: self.datacenter.to_string(), acl: self.acl.gate.policy(), ..hello };
+        let (datacenter, acl) = (self.datacenter.to_string(), self.acl.gate.policy());
+        let hello = Hello { datacenter, acl, awaits_restore: self.lacks_restore(), ..hello };
         // Servers act on the greetings of a move, so an older one must not be the last on any of their links.
         let is_for_all = hello.halted_at.or(self.hello.halted_at).is_some();
         let callers = self.links.accepted.iter().filter(|(_, it)| it.server == 0 || is_for_all);

@@ -13,15 +13,33 @@ use crate::storage::Files;
 /// The file's name in the data directory.
 pub(super) const FILE: &str = "known-servers.json";
 
+/// A set of servers with its own data.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Cluster {
+    /// The servers of HashiCorp's Consul. They name no cluster id, so all of them count as one cluster.
+    Consul,
+    Uwasa(ClusterId),
+}
+
+impl Cluster {
+    pub(super) const fn id(self) -> Option<ClusterId> {
+        match self {
+            Self::Consul => None,
+            Self::Uwasa(id) => Some(id),
+        }
+    }
+}
+
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(super) struct KnownServers {
     /// On a client: the cluster that has its data.
-    pub(super) cluster: Option<ClusterId>,
-    /// On a client: Consul's servers have its data.
-    pub(super) is_consul: bool,
-    /// On a client: the clusters that have run beside it.
+    pub(super) own: Option<Cluster>,
+    /// On a client: the clusters that it has left, and those from which its own has come.
+    pub(super) left: BTreeSet<ClusterId>,
+    /// On a client: the other clusters that have run beside its own.
     pub(super) rivals: BTreeSet<ClusterId>,
-    /// On a server: the last address of each other server in the Raft configuration, by name.
+    /// Addresses by name. A server keeps those of the others in the Raft configuration, and a client those of the servers of its
+    /// own cluster that it has called.
     pub(super) addresses: BTreeMap<String, SocketAddr>,
 }
 
@@ -36,47 +54,54 @@ impl KnownServers {
         let addresses = value["addresses"].as_object().into_iter().flatten();
         let addresses =
             addresses.filter_map(|(name, addr)| Some((name.clone(), addr.as_str()?.parse().ok()?)));
-        let rivals = value["rivals"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_u64)
-            .collect_tree();
+        let ids = |key: &str| {
+            value[key].as_array().into_iter().flatten().filter_map(Value::as_u64).collect_tree()
+        };
+        let consul = (value["consul"] == true).then_some(Cluster::Consul);
         Self {
-            rivals,
-            is_consul: value["consul"] == true,
-            cluster: value["cluster"].as_u64(),
+            own: consul.or(value["cluster"].as_u64().map(Cluster::Uwasa)),
+            left: ids("left"),
+            rivals: ids("rivals"),
             addresses: addresses.collect_tree(),
         }
     }
 
     fn encode(&self) -> String {
+        let cluster = self.own.and_then(Cluster::id);
         let mut value =
-            json!({"addresses": self.addresses, "cluster": self.cluster, "rivals": self.rivals});
-        if self.is_consul {
+            json!({"addresses": self.addresses, "cluster": cluster, "rivals": self.rivals});
+        if self.own == Some(Cluster::Consul) {
             value["consul"] = true.into();
         }
+        if !self.left.is_empty() {
+            value["left"] = json!(self.left);
+        }
         value.to_string()
+    }
+
+    /// Whether a client has yet to weigh this cluster. One that has worked with Uwasa's servers has left Consul's behind.
+    pub(super) fn is_new(&self, cluster: Cluster) -> bool {
+        match cluster {
+            _ if self.own == Some(cluster) => false,
+            Cluster::Consul => self.own.is_none(),
+            Cluster::Uwasa(id) => !self.left.contains(&id) && !self.rivals.contains(&id),
+        }
     }
 }
 
 impl Agent {
-    /// Saves the pin and the addresses, if they have changed.
+    /// Saves what this agent knows of its servers, if that has changed.
     pub(super) fn remember_servers(&mut self) {
         let status = &self.view.status;
-        if self.is_server() && status.id == 0 {
+        let known = if !self.is_server() {
+            self.discovery.chooser.memory.clone()
+        } else if status.id != 0 {
+            let others = status.servers.all().filter(|(id, _)| *id != status.id);
+            let addresses = others
+                .filter_map(|(_, peer)| Some((peer.name.clone(), self.last_address(&peer.name)?)));
+            KnownServers { addresses: addresses.collect_tree(), ..KnownServers::default() }
+        } else {
             return;
-        }
-        let others = status.servers.all().filter(|(id, _)| *id != status.id);
-        let addresses = others
-            .filter_map(|(_, peer)| Some((peer.name.clone(), self.last_address(&peer.name)?)));
-        let cluster =
-            self.discovery.pin.cluster.filter(|_| self.discovery.pin.is_firm && !self.is_server());
-        let known = KnownServers {
-            cluster,
-            is_consul: self.discovery.is_bound_to_consul,
-            rivals: self.discovery.pin.rivals.clone(),
-            addresses: addresses.collect_tree(),
         };
         if known != self.discovery.known {
             self.outputs.push_back(Output::Save(FILE, known.encode()));
@@ -107,6 +132,17 @@ mod tests {
     fn a_client_remembers_that_it_has_worked_under_consul() {
         let known =
             KnownServers::decode(br#"{"addresses":{},"cluster":null,"consul":true,"rivals":[]}"#);
-        assert!(KnownServers::decode(known.encode().as_bytes()).is_consul);
+        assert_eq!(KnownServers::decode(known.encode().as_bytes()).own, Some(Cluster::Consul));
+    }
+
+    #[test]
+    fn the_format_with_left_clusters_opens() {
+        let file = r#"{"addresses":{"s1":"192.0.2.1:8300"},"cluster":9,"left":[7,8],"rivals":[3]}"#;
+        let known = KnownServers::decode(file.as_bytes());
+        assert_eq!(
+            [3, 7, 9, 10].map(|it| known.is_new(Cluster::Uwasa(it))),
+            [false, false, false, true]
+        );
+        assert_eq!(known.encode().parse::<Value>().ok(), file.parse().ok());
     }
 }

@@ -40,11 +40,22 @@ pub(super) struct Open {
     pub(super) pinged: Option<Instant>,
     /// Why the server takes no part in Raft, as it says.
     pub(super) waits: Option<String>,
+    /// The server has no state yet, so it answers no stale read.
+    pub(super) is_empty: bool,
 }
 
 impl Open {
     fn is_silent(&self, now: Instant) -> bool {
         self.probed.is_some_and(|at| now.nanos_since(at) >= PROBE_TIMEOUT)
+    }
+
+    /// Lower is better. An empty server that has a leader forwards every request to it.
+    const fn rank(&self) -> u8 {
+        match self.leaderless {
+            None => 0,
+            Some(_) if !self.is_empty => 1,
+            Some(_) => 2,
+        }
     }
 
     /// Whether the server has been without a leader for longer than an election takes.
@@ -128,12 +139,10 @@ impl Links {
         self.open(link).is_some_and(|open| open.is_silent(now))
     }
 
-    /// A responsive server, preferably one that has a leader.
+    /// A responsive server, preferably one that has a leader, or else one that has data.
     pub(super) fn any(&self, now: Instant) -> Option<LinkId> {
         let heard = self.all_open().filter(|(_, open)| !open.is_silent(now));
-        heard
-            .min_by_key(|(id, open)| (open.leaderless.is_some(), self.preferred != Some(*id)))
-            .map(|(id, _)| id)
+        heard.min_by_key(|(id, open)| (open.rank(), self.preferred != Some(*id))).map(|(id, _)| id)
     }
 
     /// Whether a responsive server has a leader, or has only just lost it.
@@ -146,22 +155,16 @@ impl Links {
         self.all_open().any(|(_, open)| open.leaderless.is_none())
     }
 
-    /// Whether none has, and one has said so for this long.
-    pub(super) fn is_leaderless_for(&self, time: u64, now: Instant) -> bool {
-        !self.is_led()
-            && self
-                .all_open()
-                .any(|(_, it)| it.leaderless.is_some_and(|at| now.nanos_since(at) >= time))
-    }
-
     /// Whether [`Self::has_leader`] holds until something new is heard or asked.
     pub(super) fn is_settled(&self) -> bool {
         self.all_open().any(|(_, open)| open.probed.is_none() && open.leaderless.is_none())
     }
 
-    /// Whether a server has no leader, while another one has.
+    /// Whether a server has no leader, while another one has, or while it is empty and another one has data.
     pub(super) fn is_cut_off(&self, link: LinkId, now: Instant) -> bool {
-        self.open(link).is_some_and(|open| open.is_leaderless(now))
-            && self.all_open().any(|(_, open)| !open.is_silent(now) && open.leaderless.is_none())
+        let own = self.open(link).filter(|open| open.is_leaderless(now));
+        own.is_some_and(|own| {
+            self.all_open().any(|(_, open)| !open.is_silent(now) && open.rank() < own.rank())
+        })
     }
 }

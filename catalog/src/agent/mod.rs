@@ -10,8 +10,8 @@ mod anti_entropy;
 mod balance;
 mod before_restore;
 mod cache;
+mod choice;
 mod claims;
-mod cluster_pin;
 mod consul_servers;
 mod coordinates;
 mod deferral;
@@ -343,6 +343,10 @@ impl Agent {
                 self.on_wan_message(link, message)
             }
             Input::Closed(link) if self.wan.has_link(link) => self.on_wan_closed(link),
+            input if self.discovery.chooser.observes(&input) => {
+                self.discovery.chooser.on_observer(&input, &self.datacenter);
+                self.review_cluster();
+            }
             Input::Seeds(seeds) => self.probe_seeds(&seeds),
             Input::SeedsTried => self.on_seeds_tried(),
             Input::Connected { link, peer, .. } if self.seeds.has_link(link) => {
@@ -432,7 +436,7 @@ impl Agent {
                 Timer::AclDuties => self.run_acl_duties(),
                 Timer::Replicate => self.replicate(),
                 Timer::RefreshTokens => self.refresh_tokens(),
-                Timer::OtherServers => self.try_other_servers(),
+                Timer::OtherServers => self.review_cluster(),
                 Timer::ConsulTrial => self.check_consul_trial(),
                 Timer::Aliases => self.read_aliases(),
                 Timer::Leave | Timer::PollRemoval => self.on_leave_timeout(timer),
@@ -523,6 +527,9 @@ impl Agent {
         if self.view.store.index() < before.store.index() {
             // The log was set aside, so the cursors of subscribers are void.
             self.process_id = self.rng.next_u64();
+        }
+        if self.hello.awaits_restore != self.lacks_restore() {
+            self.set_hello(self.hello.clone());
         }
         self.measure_lag();
         self.date_changes(before.store.modify_index());

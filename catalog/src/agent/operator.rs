@@ -58,15 +58,17 @@ impl Agent {
         let is_up =
             |id, peer: &Peer| self.links.to(id).is_some() && self.discovery.is_alive(&peer.name);
         let runs_consul = |it: &Member| it.consul.is_some() && it.status == MemberStatus::Alive;
-        let verdict = match &self.settings.server {
-            None => Err(NotReady::Client),
-            Some(_) if self.leave != Leave::NotBegun => Err(NotReady::Leaving),
-            Some(_) if self.members.all().any(runs_consul) && is_unused(&self.view.store) => {
+        let successor = self.discovery.successor_of(self.hello.cluster);
+        let verdict = match (&self.settings.server, successor) {
+            (None, _) => Err(NotReady::Client),
+            _ if self.leave != Leave::NotBegun => Err(NotReady::Leaving),
+            _ if self.members.all().any(runs_consul) && is_unused(&self.view.store) => {
                 Err(NotReady::AmongConsul)
             }
-            Some(server) => readiness::check(&self.view, server.expect, &is_up),
+            (_, Some(name)) => Err(NotReady::Succeeded(name.clone())),
+            (Some(server), None) => readiness::check(&self.view, server.expect, &is_up),
         };
-        let reason = verdict.err().map(|it| it.to_string()).unwrap_or_default();
+        let reason = verdict.as_ref().err().map(ToString::to_string).unwrap_or_default();
         let waiting = Vec::from_iter(self.waiting_servers());
         let report = json!({"Ready": verdict.is_ok(), "Reason": reason, "Waiting": waiting});
         let report = crate::json::write(&report, pretty).into();

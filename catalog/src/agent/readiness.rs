@@ -5,7 +5,7 @@ use thiserror::Error;
 use crate::entry::{Peer, ServerId};
 use crate::server::View;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
+#[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub(super) enum NotReady {
     #[error("this agent is a client: ask a server")]
     Client,
@@ -15,6 +15,11 @@ pub(super) enum NotReady {
         "this server has no data, and cannot join the servers that run HashiCorp Consul: move all servers together"
     )]
     AmongConsul,
+    #[error(
+        "the cluster of {0} was moved, recovered or copied from that of this server. If this server is retired, stop and disable \
+         it. If {0} is only a copy, stop that, and run: consul force-leave {0}"
+    )]
+    Succeeded(String),
     #[error("this server has no leader")]
     NoLeader,
     #[error("this server does not vote yet")]

@@ -34,7 +34,7 @@ pub(super) enum Timer {
     RefreshTokens,
     Aliases,
     ConsulTrial,
-    /// A new client reviews which cluster it uses.
+    /// A client reviews which cluster it uses.
     OtherServers,
     Task(RequestId),
 }

@@ -78,12 +78,28 @@ impl RaftNode {
             }
             // A later term would win with the history of a minority.
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
-                if named.is_after(self.last_log_id()) && self.contradicts(named) =>
+                if named.is_after(self.last_log_id()) =>
             {
-                Err(REFUSED)
+                let committed = LogId { index: message.commit, term: message.commit_term };
+                let differs = self.contradicts(named)
+                    || self.contradicts(committed)
+                    || self.has_refused(message.from, now);
+                if differs { Err(REFUSED) } else { Ok(()) }
             }
             _ => Ok(()),
         }
+    }
+
+    /// Whether this server has refused that one as its leader, and still gives its own history time to elect another.
+    fn has_refused(&self, server: ServerId, now: Instant) -> bool {
+        self.conflict.is_some_and(|it| {
+            (it.leader.0, it.committed) == (server, self.committed())
+                && now.nanos_since(it.since) < self.grace()
+        })
+    }
+
+    fn grace(&self) -> u64 {
+        self.ticker.time(GRACE_TIMEOUTS * ticker::ELECTION as u64)
     }
 
     /// The same for a snapshot that ends with this entry.
@@ -115,8 +131,7 @@ impl RaftNode {
         let earlier =
             self.conflict.filter(|it| it.committed == committed && self.leader().is_none());
         let since = earlier.map_or(now, |it| it.since);
-        let is_lost =
-            now.nanos_since(since) >= self.ticker.time(GRACE_TIMEOUTS * ticker::ELECTION as u64);
+        let is_lost = now.nanos_since(since) >= self.grace();
         self.conflict = Some(Conflict { leader, entry, committed, since, is_lost });
         Err(REFUSED)
     }

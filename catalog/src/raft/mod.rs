@@ -14,6 +14,7 @@ mod log;
 mod receive;
 pub mod record;
 mod recovery;
+mod restart;
 #[cfg(test)]
 mod tests;
 mod ticker;
@@ -133,6 +134,8 @@ pub(crate) struct RaftNode {
     /// How many voters do not keep up. The leader counts them, and tells the others in its heartbeats.
     pub(crate) lagging_voters: u64,
     conflict: Option<conflict::Conflict>,
+    /// Neither this server nor any that has granted it a pre-vote has known a leader since it started: see [`restart`].
+    is_cold: bool,
     /// The followers whose probe was repeated in the last heartbeat interval, and when.
     reprobed: Vec<(ServerId, Instant)>,
     mutant: Planted,
@@ -182,6 +185,7 @@ impl RaftNode {
             leader_commit: 0,
             lagging_voters: 0,
             conflict: None,
+            is_cold: !is_new,
             reprobed: Vec::new(),
             mutant,
         };
@@ -194,6 +198,7 @@ impl RaftNode {
     }
 
     fn reset_timeout(&mut self) {
+        self.is_cold &= self.leader().is_none();
         self.ticker.set(&mut self.raw, false);
     }
 

@@ -1,7 +1,7 @@
 //! Passes peers' messages and snapshots to the `raft` crate. They may be late, duplicated or out of order.
 
-use ::raft::ProgressState;
 use ::raft::eraftpb::{Message, MessageType, Snapshot};
+use ::raft::{ProgressState, StateRole};
 use bytes::Bytes;
 use uwasa_core::time::Instant;
 
@@ -56,8 +56,11 @@ impl RaftNode {
         let repeats_probe = message.get_msg_type() == MessageType::MsgHeartbeatResponse
             && progress.is_some_and(|it| it.state == ProgressState::Probe && it.paused);
         let queued = self.raw.raft.msgs.len();
+        let was_pre_candidate = self.raw.raft.state == StateRole::PreCandidate;
+        self.note_pre_vote(&message);
         // The errors need no handling: the peer is unknown, or a proposal was dropped.
         let _ = self.raw.step(message);
+        self.mark_cold_election(queued, was_pre_candidate);
         if repeats_probe {
             self.limit_probe(queued, now);
         }

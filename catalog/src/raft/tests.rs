@@ -56,6 +56,53 @@ fn a_pre_vote_of_an_earlier_election_does_not_count() {
     }
 }
 
+/// A follower that has committed entry 2 in term 2, without a lease on its leader.
+fn with_committed_entry() -> (RaftNode, Instant) {
+    let (mut node, entry) = (follower(), wire::entry(2, 2, vec![1].into()).unwrap());
+    let append = message(MsgAppend, 2, |it| (it.commit, it.entries) = (2, vec![entry].into()));
+    node.step(2, append, START).unwrap();
+    let token = node.ready().unwrap().save.unwrap().token.unwrap();
+    node.stored(token);
+    (node, START.plus_nanos(3 * SECOND))
+}
+
+#[test]
+fn only_an_election_among_servers_that_have_all_just_started_skips_terms() {
+    for (has_led, mark, term) in [(false, 1, 1_003), (false, 0, 3), (true, 1, 3)] {
+        let (mut node, now) = with_committed_entry();
+        if !has_led {
+            let state = node.applied_state(Store::default(), voters(3));
+            let (peer, rng) = ((1, Peer::default()), Rng::from_seed([1; 32]));
+            node = RaftNode::open(peer, state, Duration::from_secs(1), rng, START).unwrap().0;
+        }
+        let grant = message(MsgRequestPreVoteResponse, 3, |it| it.reject_hint = mark);
+        node.step(3, grant, now).unwrap();
+        let request = node.raw.raft.msgs.last().unwrap();
+        assert_eq!((node.term(), request.term), (term, term));
+    }
+}
+
+#[test]
+fn a_candidate_that_has_committed_another_entry_gets_no_vote() {
+    for (commit_term, is_refused) in [(2, false), (3, true)] {
+        let (mut node, now) = with_committed_entry();
+        let request = message(MsgRequestVote, 5, |it| {
+            (it.index, it.log_term, it.commit, it.commit_term) = (9, 4, 2, commit_term);
+        });
+        assert_eq!(node.step(3, request, now).is_err(), is_refused);
+    }
+}
+
+#[test]
+fn a_refused_leader_gets_no_vote_while_the_own_history_may_elect_one() {
+    let (mut node, now) = with_committed_entry();
+    let append = message(MsgAppend, 4, |it| (it.index, it.log_term) = (2, 3));
+    assert!(node.step(3, append, now).is_err());
+    let request = || message(MsgRequestVote, 5, |it| (it.index, it.log_term) = (9, 4));
+    assert!(node.step(3, request(), now.plus_nanos(3 * SECOND)).is_err());
+    assert!(node.step(3, request(), now.plus_nanos(4 * SECOND)).is_ok());
+}
+
 #[test]
 fn an_append_behind_an_absent_entry_is_refused() {
     let append = message(MsgAppend, 2, |it| (it.index, it.log_term, it.commit) = (9, 0, 9));

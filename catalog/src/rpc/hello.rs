@@ -65,6 +65,12 @@ pub struct Hello {
     /// The changes of the sender's cluster id, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) successions: Vec<Succession>,
+    /// The sender has joined a cluster, but no leader has sent it the state yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_empty: bool,
+    /// The sender's cluster has no data, and refuses requests until a backup of Consul is restored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_restore: bool,
 }
 
 impl Hello {

@@ -72,10 +72,16 @@ impl Server {
     fn report_bootstrap(&mut self, must_wait: bool, now: Instant) {
         let Stage::Bootstrapping(bootstrap) = &self.stage else { return };
         let ungreeted = self.roster.ungreeted();
-        if let Some(warning) = self.bootstrap_warning.check(bootstrap, &ungreeted, now) {
+        let is_blocked = !ungreeted.is_empty() || !bootstrap.awaited().is_empty();
+        let expect = self.settings.expect;
+        let met = self.roster.seekers(self.id, expect).len() + 1;
+        let count =
+            (!is_blocked && !must_wait && (expect == 0 || met < expect)).then_some((met, expect));
+        let few = self.bootstrap_warning.check_count(count, now);
+        if let Some(warning) = self.bootstrap_warning.check(bootstrap, &ungreeted, now).or(few) {
             tracing::warn!(target: "agent", "{warning}");
             self.announce_wait(Some(&warning));
-        } else if ungreeted.is_empty() && bootstrap.awaited().is_empty() {
+        } else if !is_blocked && count.is_none() {
             self.announce_wait(None);
         }
         let since = &mut self.clusterless_since;

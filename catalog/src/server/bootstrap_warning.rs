@@ -27,9 +27,33 @@ impl Reminder {
 pub(super) struct BootstrapWarning {
     missing: Reminder,
     ungreeted: Reminder,
+    few: Reminder,
+    count: Option<(usize, usize)>,
 }
 
 impl BootstrapWarning {
+    /// Returns a warning if one is due. `count`: the servers that have met and their `bootstrap_expect`, if those are too few.
+    pub(super) fn check_count(
+        &mut self,
+        count: Option<(usize, usize)>,
+        now: Instant,
+    ) -> Option<String> {
+        if std::mem::replace(&mut self.count, count) != count {
+            // The last warning has another number.
+            self.few = Reminder::default();
+        }
+        self.few.is_due(count.is_some(), now).then_some(())?;
+        Some(match count? {
+            (_, 0) => "it has no data, and has found no cluster. Name a running server in retry_join, or set bootstrap_expect to begin \
+                       a new cluster"
+                .to_owned(),
+            (met, expect) => format!(
+                "no cluster is bootstrapped: bootstrap_expect is {expect}, and only {met} of the servers with that value have met. \
+                 Start the others, and check retry_join and bootstrap_expect on each"
+            ),
+        })
+    }
+
     /// Returns a warning if one is due. `ungreeted`: the live servers whose server port has not answered.
     pub(super) fn check(
         &mut self,

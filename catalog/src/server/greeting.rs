@@ -41,6 +41,15 @@ impl Server {
             && hello.halted_at.is_none_or(|it| !self.hello.is_open_to(&hello, hello.id, it.0))
             && !hello.is_open_to(&self.hello, self.id, self.view.store.index());
         let name = hello.name.clone();
+        let advice = if hello.succeeds(self.cluster) {
+            "its cluster was moved, recovered or copied from this one. If this server is retired, stop and disable it. If that one \
+             is only a copy, keep the gossip of the two apart"
+        } else if self.hello.succeeds(hello.cluster) {
+            "this cluster was moved, recovered or copied from its cluster. If that server is retired, stop and disable it. If this \
+             one is only a copy, keep the gossip of the two apart"
+        } else {
+            "stop the one that is retired, or else keep the gossip of the two apart"
+        };
         let has_steps = self.replica().is_some_and(|replica| replica.store().has_restore_steps());
         let is_outdated = has_steps && !hello.streams_backups();
         let lacks_acls =
@@ -53,7 +62,7 @@ impl Server {
             tracing::warn!(target: "agent", "server {name} runs a version that cannot follow since a backup was restored, and gets no entries: upgrade it");
         }
         if is_new && is_stranger {
-            tracing::warn!(target: "agent", "server {name} belongs to another cluster, and is not heard: keep the gossip of the two apart, or start it with an empty data directory");
+            tracing::warn!(target: "agent", "server {name} belongs to another cluster, and is not heard: {advice}. See docs/consul/two-clusters.md");
         }
     }
 
@@ -65,6 +74,11 @@ impl Server {
             self.announce();
         }
         is_news
+    }
+
+    /// See [`Hello::is_empty`].
+    pub(super) fn is_empty(&self) -> bool {
+        self.replica().is_some_and(|it| it.store().index() == 0)
     }
 
     /// Outputs this server's greeting.
@@ -88,6 +102,7 @@ impl Server {
             is_confirmed: matches!(&self.stage, Stage::Moved(it) if it.is_confirmed),
             halted_at: self.halted_at(),
             successions: self.successions.clone(),
+            is_empty: self.is_empty(),
             ..Hello::default()
         };
         (self.roster.cluster, self.hello) = (self.cluster, hello.clone());

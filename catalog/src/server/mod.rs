@@ -292,7 +292,7 @@ impl Server {
         self.poll_transfers(now);
         self.poll_state_check(now);
         self.forget_accepted_move();
-        if self.halted_at() != self.hello.halted_at {
+        if (self.halted_at(), self.is_empty()) != (self.hello.halted_at, self.hello.is_empty) {
             self.announce();
         }
     }

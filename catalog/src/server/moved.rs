@@ -4,6 +4,7 @@
 //! voter is in sight exactly once, those servers go on under a new cluster id, which shuts their originals out. Only there does
 //! it return to the stored id. docs/consul/operations.md, "Copied and renamed servers".
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,6 +103,23 @@ enum Obstacle {
 }
 
 impl Obstacle {
+    /// The reason for the wait, with the command that ends it.
+    fn explain(&self, is_confirmed: bool, data_dir: &Path) -> String {
+        let data_dir = data_dir.display();
+        if is_confirmed {
+            format!(
+                "its move is confirmed, but no leader has added it, and too few other voters run or are confirmed. Start the \
+                 others, and confirm those that have moved. If a quorum of them will never run again, stop the surviving servers, \
+                 and start only the newest one, after this command on it: consul operator raft recover {data_dir}"
+            )
+        } else {
+            format!(
+                "its data directory last ran elsewhere and may be a copy, and {self}. If the original will never run again, run on \
+                 this server: consul operator raft confirm-move {data_dir}"
+            )
+        }
+    }
+
     /// For so long it is no reason to tell an operator. A leader adds a server only when gossip has given up its old address.
     fn usual_time(&self, grace: Duration) -> Duration {
         if let Self::NotNeeded | Self::Twins(_) | Self::NotFirst(_) = self {
@@ -277,13 +295,8 @@ impl Server {
             return Ok(());
         }
         let is_due = moved.reminder.is_due(true, now);
-        let reason = obstacle.filter(|it| moved.started + it.usual_time(grace) <= now).map(|obstacle| if is_confirmed {
-            "its move is confirmed, but no leader has added it, and too few other voters run or are confirmed".to_owned()
-        } else { format!(
-            "its data directory last ran elsewhere and may be a copy, and {obstacle}. If the original will never run again, \
-             run on this server: consul operator raft confirm-move {}",
-            writer.files().path("").display()
-        )});
+        let obstacle = obstacle.filter(|it| moved.started + it.usual_time(grace) <= now);
+        let reason = obstacle.map(|it| it.explain(is_confirmed, &writer.files().path("")));
         if (self.announce_wait(reason.as_deref()) || is_due)
             && let Some(reason) = reason
         {

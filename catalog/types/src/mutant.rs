@@ -73,6 +73,12 @@ pub enum Mutant {
     /// The file `server/recover` takes effect at the next start, whatever has happened since.
     #[doc(hidden)]
     RecoverStaysArmed,
+    /// The first election after a restart of all servers skips no term, so a rolled-back cluster may elect its newest disk later.
+    #[doc(hidden)]
+    LatecomerWins,
+    /// A client forgets the clusters that it has left.
+    #[doc(hidden)]
+    RetiredServersBootFirst,
 }
 
 impl Mutant {
@@ -110,6 +116,8 @@ impl Mutant {
         (Self::ViewBehindSlowDownloads, "view_behind_slow_downloads"),
         (Self::OldServersBootAgain, "old_servers_boot_again"),
         (Self::RecoverStaysArmed, "recover_stays_armed"),
+        (Self::LatecomerWins, "latecomer_wins"),
+        (Self::RetiredServersBootFirst, "retired_servers_boot_first"),
     ];
 
     /// Those in ACLs.

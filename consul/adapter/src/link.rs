@@ -44,7 +44,8 @@ struct Link<'a> {
     blocking: BTreeSet<u64>,
     abandoned: BTreeSet<u64>,
     heard: Instant,
-    is_leaderless: bool,
+    /// What the agent was told last.
+    has_leader: Option<bool>,
     /// `None` while a check is in flight. A ping waits for that.
     next_check: Option<Instant>,
     ping: Option<u64>,
@@ -66,7 +67,7 @@ pub async fn run(
         blocking,
         abandoned,
         heard,
-        is_leaderless: false,
+        has_leader: None,
         next_check: None,
         ping: None,
     };
@@ -146,7 +147,7 @@ impl Link<'_> {
             Finished::Check { has_leader } => {
                 self.next_check =
                     Some(self.heard + if has_leader { CHECK_INTERVAL } else { RECHECK_INTERVAL });
-                if std::mem::replace(&mut self.is_leaderless, !has_leader) == has_leader {
+                if self.has_leader.replace(has_leader) != Some(has_leader) {
                     (self.deliver)(Message::Leaderless(!has_leader));
                 }
                 self.ping.take().map(Message::Pong).into_iter().for_each(self.deliver);

@@ -1,13 +1,14 @@
-//! A client under the servers of HashiCorp's Consul. Its driver translates the calls; this decides when it uses such servers.
+//! A client under the servers of HashiCorp's Consul. Its driver translates the calls; this decides when it gives up on them.
 
 use std::net::SocketAddr;
 
 use uwasa_core::tags::Tags;
 use uwasa_core::time::{Instant, SECOND};
 
-use super::cluster_pin::LEADER_TIMEOUT;
+use super::known_servers::Cluster;
 use super::timers::Timer;
-use super::{Agent, ClusterError, LinkId, MemberStatus, Output, pools};
+use super::{Agent, ClusterError, LinkId, Output, pools};
+use crate::mutant::Mutant;
 use crate::rpc::{Hello, LEVEL};
 
 /// How long after its start a client tries Consul's servers before it gives up. Gossip detects stopped servers sooner.
@@ -45,9 +46,7 @@ pub(super) struct ConsulServers {
     /// A server of either kind has answered anti-entropy since the start.
     has_synced: bool,
     /// The servers in use have answered its last fetch.
-    has_fetched: bool,
-    /// Consul's had no leader for this new client.
-    tries_own: bool,
+    pub(super) has_fetched: bool,
     /// The last attempt has failed for a reason that does not pass.
     is_refused: bool,
     /// During the trial, since when no live server can be called.
@@ -76,31 +75,16 @@ impl Agent {
     #[doc(hidden)]
     #[must_use]
     pub fn consul_server(&self, link: LinkId) -> Option<(ConsulServer, Hello)> {
-        let name = self.links.dialled.get(&link)?.name.clone();
+        let called = self.links.dialled.get(&link).map(|it| &it.name);
+        let name = called.or_else(|| self.discovery.chooser.observed(link))?.clone();
         let server = self.members.get(&name)?.consul?;
         let acl = server.has_acls.then(|| self.gate().policy().unwrap_or_default());
         Some((server, Hello { name, level: LEVEL, acl, ..Hello::default() }))
     }
 
-    /// The two kinds hold different data. So a client keeps the kind that it has worked with last, at first Consul's, for as long
-    /// as one of those lives.
-    pub(super) fn choose_kind(&mut self) {
-        if self.is_server() {
-            return;
-        }
-        let lives = |is_consul: &bool| {
-            self.members.all().any(|it| {
-                it.status == MemberStatus::Alive
-                    && it.server_addr().is_some()
-                    && it.consul.is_some() == *is_consul
-            })
-        };
-        let preferred = self.discovery.is_bound_to_consul
-            || !(self.discovery.pin.is_firm || self.consul.tries_own);
-        if [true, false].iter().all(lives) {
-            self.timers.advance(Timer::OtherServers, self.now.plus_nanos(LEADER_TIMEOUT / 2));
-        }
-        let chosen = [preferred, !preferred].into_iter().find(lives);
+    /// Follows the kind of the chosen servers, and times the trial of Consul's.
+    pub(super) fn follow_kind(&mut self) {
+        let chosen = self.discovery.chooser.uses_consul();
         if chosen == Some(true) && !self.consul.has_synced {
             self.timers.advance(Timer::ConsulTrial, self.now.plus_nanos(SECOND));
         } else {
@@ -108,8 +92,7 @@ impl Agent {
             self.timers.clear(Timer::ConsulTrial);
         }
         let Some(is_consul) = chosen.filter(|it| *it != self.consul.are_used) else { return };
-        (self.consul.are_used, self.consul.has_fetched) = (is_consul, false);
-        self.discovery.is_bound_to_consul &= is_consul;
+        self.consul.are_used = is_consul;
         let program = if is_consul { "HashiCorp Consul" } else { "Uwasa" };
         tracing::info!(target: "agent", "this agent now uses the servers that run {program}");
         // A server changes its kind under the same name and address.
@@ -140,28 +123,15 @@ impl Agent {
         if self.is_server() || !self.consul.has_fetched || !self.links.is_led() {
             return;
         }
-        let pin = &mut self.discovery.pin;
-        if self.consul.are_used && std::mem::take(pin).cluster.is_some() {
+        let chooser = &mut self.discovery.chooser;
+        if self.consul.are_used && chooser.memory.own.is_some_and(|it| it != Cluster::Consul) {
             self.consul.returned_at = Some(self.now);
         }
-        (pin.is_firm, self.discovery.is_bound_to_consul) =
-            (pin.cluster.is_some(), self.consul.are_used);
-        self.remember_servers();
-    }
-
-    /// A client that is not bound yet leaves servers that have no leader, or wait for their restore. A bound one leaves only for
-    /// their successor: any other lacks its writes.
-    pub(super) fn try_other_servers(&mut self) {
-        let is_leaderless = self.links.is_leaderless_for(LEADER_TIMEOUT, self.now);
-        if self.consul.are_used {
-            self.consul.tries_own = is_leaderless;
-        } else if is_leaderless && self.discovery.pin.rotate() {
-            self.consul.has_fetched = false;
-            self.reconnect();
-        } else {
-            self.consul.tries_own = false;
+        chooser.confirm(self.now);
+        if self.settings.mutant.is(Mutant::RetiredServersBootFirst) {
+            chooser.memory.left.clear();
         }
-        self.discover();
+        self.remember_servers();
     }
 
     /// Servers that only lack a leader are no reason to give up.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use uwasa_core::time::Instant;
 
 use super::*;
-use crate::agent::MemberStatus::{Alive, Failed};
+use crate::agent::MemberStatus::{self, Alive, Failed};
 use crate::agent::{Input, Member, Settings, net};
 use crate::api::{Operation, Operator, Request};
 use crate::http;
@@ -22,9 +22,18 @@ fn client() -> Agent {
     agent
 }
 
+/// The server port of a cluster that awaits its restore.
+const BLANK: u16 = 8_400;
+/// The server `s9` has no leader.
+const LEADERLESS: std::net::Ipv4Addr = std::net::Ipv4Addr::new(192, 0, 2, 9);
+
 fn see(agent: &mut Agent, n: u8, is_consul: bool, status: MemberStatus) {
+    see_at(agent, n, is_consul, status, 8_300);
+}
+
+fn see_at(agent: &mut Agent, n: u8, is_consul: bool, status: MemberStatus, port: u16) {
     let tags = [("role", "consul"), ("acls", "0"), ("build", "1.8.7:abc")].into_iter().collect();
-    let member = Member::new(&format!("s{n}"), [192, 0, 2, n].into(), status, "", Some(8300));
+    let member = Member::new(&format!("s{n}"), [192, 0, 2, n].into(), status, "", Some(port));
     let member = member.with_consul(ConsulServer::of(&tags).filter(|_| is_consul));
     agent.handle(Input::Member(Arc::new(member)), agent.now);
 }
@@ -44,10 +53,17 @@ fn run(agent: &mut Agent, seconds: u64, answer: Option<RpcResponse>) -> Option<u
         let input = match (agent.next_output(), &answer) {
             (Some(Output::Stranded), _) => return None,
             (Some(Output::Dial(link, _) | Output::Send(link, _)), None) => Input::Closed(link),
-            (Some(Output::Dial(link, _)), _) => {
-                let own = Hello { id: 1, cluster: Some(7), level: LEVEL, ..Hello::default() };
+            (Some(Output::Dial(link, to)), _) => {
+                // The port tells the cluster of one of Uwasa's servers.
+                let (cluster, awaits_restore) = (Some(to.port().into()), to.port() == BLANK);
+                let own =
+                    Hello { id: 1, cluster, awaits_restore, level: LEVEL, ..Hello::default() };
                 let peer = agent.consul_server(link).map_or(own, |it| it.1);
-                Input::Connected { link, sent: agent.hello().clone(), peer }
+                agent.handle(
+                    Input::Connected { link, sent: agent.hello().clone(), peer },
+                    agent.now,
+                );
+                Input::Message(link, Message::Leaderless(to.ip() == LEADERLESS))
             }
             (Some(Output::Send(link, Message::Call(number, request, _))), Some(answer)) => {
                 let is_fetch = matches!(*request, RpcRequest::Nodes(_));
@@ -92,9 +108,8 @@ fn a_client_gives_up_only_on_live_servers_that_it_has_never_used() {
 
 #[test]
 fn a_stray_server_of_the_other_kind_gets_no_client() {
-    let mut agent = client();
-    see(&mut agent, 2, false, Alive);
-    for is_consul in [true, false, true] {
+    for is_consul in [true, false] {
+        let mut agent = client();
         see(&mut agent, 1, is_consul, Alive);
         assert!(!is_stranded(&mut agent, rows()));
         see(&mut agent, 2, !is_consul, Alive);
@@ -105,6 +120,38 @@ fn a_stray_server_of_the_other_kind_gets_no_client() {
             agent.consul_server(link).map(|it| it.0.version),
             is_consul.then_some([1, 8, 7])
         );
+    }
+}
+
+#[test]
+fn a_client_returns_to_consul_only_on_the_servers_that_it_has_used() {
+    let mut agent = client();
+    for (n, is_consul, status, is_used) in [
+        (1, true, Alive, true),
+        (1, true, Failed, false),
+        (2, false, Alive, true),
+        (2, false, Failed, false),
+        (1, true, Alive, false),
+        (2, true, Alive, true),
+    ] {
+        see(&mut agent, n, is_consul, status);
+        run(&mut agent, 60, rows().filter(|_| status == Alive)).unwrap();
+        assert_eq!(agent.current_server().is_some(), is_used, "s{n} {status:?}");
+    }
+}
+
+#[test]
+fn a_client_follows_to_servers_that_have_awaited_their_restore_beside_consul() {
+    for (port, follows) in [(BLANK, true), (8_300, false)] {
+        let mut agent = client();
+        see(&mut agent, 1, true, Alive);
+        run(&mut agent, 20, rows()).unwrap();
+        see_at(&mut agent, 2, false, Alive, port);
+        run(&mut agent, 20, rows()).unwrap();
+        assert!(agent.uses_consul() && agent.current_server().is_some());
+        see(&mut agent, 1, true, Failed);
+        run(&mut agent, 5, None).unwrap();
+        assert_eq!(agent.uses_consul(), !follows);
     }
 }
 
@@ -130,21 +177,25 @@ fn a_client_that_returns_to_consul_syncs_often_while_a_restore_is_likely() {
 fn only_a_new_client_leaves_servers_without_a_leader_for_the_other_kind() {
     for has_worked in [false, true] {
         let mut agent = client();
-        see(&mut agent, 1, true, Alive);
+        if has_worked {
+            see(&mut agent, 1, true, Alive);
+            run(&mut agent, 1, rows());
+        }
+        see(&mut agent, 9, true, Alive);
+        see(&mut agent, 1, true, MemberStatus::Left);
         see(&mut agent, 2, false, Alive);
-        run(&mut agent, 1, if has_worked { rows() } else { Some(RpcResponse::NotLeader) });
-        let (link, _) = agent.current_server().unwrap();
-        agent.handle(Input::Message(link, Message::Leaderless(true)), agent.now);
         // A stale read needs no leader.
         run(&mut agent, 60, rows()).unwrap();
-        assert_eq!(agent.uses_consul(), has_worked);
+        assert_eq!(agent.current_server().is_none(), has_worked);
+        assert_eq!(agent.unavailable().to_string().contains("force-leave s9"), has_worked);
+        assert!(has_worked || !agent.uses_consul());
     }
 }
 
 #[test]
 fn a_client_returns_to_consul_from_servers_that_never_got_their_restore() {
     let mut agent = client();
-    see(&mut agent, 2, false, Alive);
+    see_at(&mut agent, 2, false, Alive, BLANK);
     run(&mut agent, 30, Some(RpcResponse::Done(Err(ClusterError::AwaitsRestore.to_string()))));
     see(&mut agent, 1, true, Alive);
     assert!(agent.uses_consul());

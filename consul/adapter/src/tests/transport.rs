@@ -65,6 +65,7 @@ fn start(has_leader: bool) -> (Arc<Adapter>, UnboundedSender<Message>, Unbounded
 #[tokio::test(start_paused = true)]
 async fn abandoned_queries_hold_up_no_write_and_shorten_new_waits() {
     let ((adapter, calls, mut replies), began) = (start(true), Instant::now());
+    assert!(matches!(replies.recv().await, Some(Message::Leaderless(false))));
     let call = |number, line, body: &str| {
         calls
             .send(Message::Call(number, request(&adapter, line, body).unwrap().into(), false))

@@ -172,6 +172,33 @@ fn a_server_that_is_renamed_beside_a_dead_one_votes_on_the_operators_word() {
 }
 
 #[test]
+fn a_confirmed_move_without_a_quorum_names_the_recovery() {
+    let (mut world, _) = cluster(1);
+    (0..3).for_each(|old| world.lose(old));
+    let new = copy(&mut world, 0);
+    world.boot(new);
+    world.files(new).replace("server/moved", b"").unwrap();
+    world.pass(10 * SECOND);
+    let (_, error) = ask(&mut world, CLIENT, "PUT", "/v1/kv/k", "");
+    assert!(error.ends_with("consul operator raft recover data"), "{error}");
+    world.kill(new);
+    world.files(new).replace("server/recover", b"").unwrap();
+    world.boot(new);
+    world.pass(5 * SECOND);
+    put(&mut world, CLIENT, "/v1/kv/k", "");
+}
+
+#[test]
+fn too_few_servers_for_a_bootstrap_say_so_to_their_client() {
+    let mut world = Testbed::new(1, 1, 0);
+    world.lose(0);
+    let [_, _, client] = [Some(3), Some(3), None].map(|expect| world.add_machine(expect));
+    world.pass(10 * SECOND);
+    let (_, error) = ask(&mut world, client, "PUT", "/v1/kv/k", "");
+    assert!(error.contains("bootstrap_expect is 3, and only 2 of the servers"), "{error}");
+}
+
+#[test]
 fn no_cluster_bootstraps_beside_live_servers_that_do_not_answer() {
     let (mut world, leader) = cluster(1);
     put(&mut world, leader, "/v1/kv/k", "1");

@@ -3,6 +3,7 @@
 #![allow(clippy::wildcard_enum_match_arm, reason = "a test looks at few variants")]
 
 mod agents;
+mod choices;
 mod faults;
 mod mistakes;
 mod operations;

@@ -1,12 +1,16 @@
 //! Ordinary operations after which the servers must come back by themselves, and the check that paces them.
 
+use std::sync::Arc;
+
 use uwasa_catalog::agent::{Input, MemberStatus};
+use uwasa_catalog::mutant::Mutant;
 use uwasa_catalog::storage::{Files as _, MOVED, MOVED_NOW, last_entry};
 use uwasa_core::time::SECOND;
 
 use super::super::admin::{Image, image_of};
 use super::agents::{CLIENT, ask, cluster, get, put};
 use super::mistakes::{copy, wait_for_voters};
+use super::runs;
 use super::testbed::{Testbed, node_id};
 
 /// Why a server is not ready; empty if it is.
@@ -102,6 +106,60 @@ fn the_server_with_the_newest_snapshot_sets_its_log_aside() {
         world.pass(10 * SECOND);
         world.kill(0);
         assert_eq!(get(&mut world, 2, "/v1/kv/?keys"), serde_json::json!(["kept"]));
+    }
+}
+
+/// Servers 0 and 1 are rolled back to before two elections and many writes. Server 2 keeps those, and has compacted its log.
+fn roll_back_beside_a_newer_disk(seed: u64) -> Testbed {
+    let (mut world, _) = cluster(seed);
+    Arc::make_mut(&mut world.cluster.plan).snapshot_every = 10;
+    world.kill(2);
+    world.start(2);
+    world.pass(5 * SECOND);
+    let images = [0, 1].map(|it| image_of(&world.files(it)));
+    for _ in 0..2 {
+        assert_eq!(ask(&mut world, 0, "POST", "/v1/operator/raft/transfer-leader", "").0, 200);
+    }
+    (0..60).for_each(|_| _ = put(&mut world, 0, "/v1/kv/newest", "1"));
+    world.pass(SECOND);
+    world.kill(2);
+    (0..2).for_each(|it| roll_back(&mut world, it, &images[it]));
+    world
+}
+
+#[test]
+fn a_latecomer_with_a_later_term_and_a_compacted_log_replaces_no_write() {
+    for seed in 0..runs(10) {
+        let mut world = roll_back_beside_a_newer_disk(seed);
+        (0..2).for_each(|it| world.start(it));
+        put(&mut world, 0, "/v1/kv/kept", "1");
+        if seed % 2 == 1 {
+            // The protection outlasts a restart.
+            (0..2).for_each(|it| world.kill(it));
+            (0..2).for_each(|it| world.start(it));
+        }
+        world.start(2);
+        world.pass(20 * SECOND);
+        for server in 0..3 {
+            assert_eq!(get(&mut world, server, "/v1/kv/?keys&stale"), serde_json::json!(["kept"]));
+        }
+    }
+}
+
+/// The procedure of docs/consul/outage-recovery.md, on servers that skip no term.
+#[test]
+fn a_rollback_that_starts_the_newest_server_first_keeps_every_write() {
+    for seed in 0..runs(10) {
+        let mut world = roll_back_beside_a_newer_disk(seed);
+        Arc::make_mut(&mut world.cluster.plan).planted = Some(Mutant::LatecomerWins);
+        [2, 0].into_iter().for_each(|it| world.start(it));
+        put(&mut world, 0, "/v1/kv/kept", "1");
+        world.start(1);
+        world.pass(10 * SECOND);
+        for server in 0..3 {
+            let keys = get(&mut world, server, "/v1/kv/?keys&stale");
+            assert_eq!(keys, serde_json::json!(["kept", "newest"]));
+        }
     }
 }
 

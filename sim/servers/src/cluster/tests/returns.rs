@@ -11,7 +11,7 @@ use super::mistakes::{copy, wait_for_voters};
 use super::testbed::{Testbed, node_id};
 
 /// Stops the first servers, and starts copies of them under other names. The checkers no longer see the originals.
-fn move_servers(world: &mut Testbed, count: usize) -> Vec<usize> {
+pub(super) fn move_servers(world: &mut Testbed, count: usize) -> Vec<usize> {
     (0..count).for_each(|old| world.lose(old));
     let start = |old| {
         let new = copy(world, old);

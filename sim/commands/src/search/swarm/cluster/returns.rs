@@ -15,7 +15,7 @@ const MOVE: Nanos = 35 * SECOND;
 /// Adds the steps from this time on, and returns when the calm may begin.
 pub(super) fn draw(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
     let back = match dice.index(5) {
-        0 | 1 => originals(at, dice, draft),
+        0 | 1 => originals(at, dice, size, draft),
         2 => copies(at, size, draft),
         _ => recovery(at, dice, draft),
     };
@@ -34,7 +34,7 @@ pub(super) fn draw(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) ->
     end
 }
 
-fn originals(mut at: Nanos, dice: &mut Dice, draft: &mut Draft) -> Nanos {
+fn originals(mut at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
     draft.labels.insert("operation: the originals of moved servers boot");
     let hosts = cast(dice);
     draft.fault(at, [("crash", texts(&hosts))]);
@@ -46,9 +46,20 @@ fn originals(mut at: Nanos, dice: &mut Dice, draft: &mut Draft) -> Nanos {
         );
     }
     at += MOVE;
+    let failure = at;
     for host in &hosts[..dice.pick(&[1, 2, SERVERS, SERVERS])] {
         at += dice.time(0, 2 * SECOND);
         draft.fault(at, [("restart", host.as_str().into())]);
+    }
+    if dice.percent(50) {
+        draft.labels.insert("operation: the originals boot first after a power failure");
+        let (servers, clients) = (SERVERS..2 * SERVERS, 2 * SERVERS..size.nodes);
+        draft.fault(failure, [("crash", texts(servers.clone().map(name)))]);
+        if !clients.is_empty() && dice.percent(50) {
+            draft.fault(at, [("restart", texts(clients.map(name)))]);
+        }
+        at += MOVE;
+        draft.fault(at, [("restart", texts(servers.map(name)))]);
     }
     at
 }

@@ -1,0 +1,242 @@
+//! Which cluster a client uses. Gossip can show it several: retired servers that have booted again, a copy of its cluster, the
+//! servers of HashiCorp's Consul, or a cluster whose gossip pool has merged with its own. Each has other data.
+//!
+//! [`rules::choose`] decides, from what the client remembers and what the [`Survey`] has heard. A [`Chooser`] keeps those two up to
+//! date, and observes the servers that the client does not call.
+
+mod doubt;
+mod rules;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeSet, VecDeque};
+
+use uwasa_core::time::{Instant, SECOND};
+
+use super::known_servers::{Cluster, KnownServers};
+use super::links::Links;
+use super::{Input, LinkId, Member, Output};
+use crate::rpc::{Hello, Message};
+use rules::{Choice, Scene};
+use survey::{LEADER_TIMEOUT, Survey};
+
+/// How often the choice is reviewed, and an observer dialled again, while there is more than one cluster.
+pub(super) const REVIEW_INTERVAL: u64 = SECOND;
+/// Anti-entropy runs each minute. After a longer gap than this the client may have been suspended, and have missed a move.
+const SYNC_GAP_MAX: u64 = 150 * SECOND;
+/// A doubt is logged once it has lasted this long, because an ordinary move causes a short one. Then it is repeated.
+const FIRST_WARNING: u64 = 5 * SECOND;
+const WARNING_INTERVAL: u64 = 60 * SECOND;
+
+/// What the agent must do after a review.
+pub(super) struct Review {
+    /// The client now uses another cluster, or none.
+    pub(super) is_changed: bool,
+    /// Another cluster has appeared. A sync shows whether the client's own runs beside it.
+    pub(super) needs_sync: bool,
+    /// Time alone may change the choice.
+    pub(super) is_open: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Chooser {
+    pub(super) memory: KnownServers,
+    survey: Survey,
+    scene: Scene,
+    choice: Choice,
+    /// The first and the last sync with the client's own cluster since its service last had a break.
+    served: Option<(Instant, Instant)>,
+    /// The other clusters that the log has named.
+    logged: BTreeSet<Cluster>,
+    warn_at: Option<Instant>,
+}
+
+impl Chooser {
+    pub(super) fn new(memory: KnownServers) -> Self {
+        Self { memory, ..Self::default() }
+    }
+
+    /// Whether the client calls Consul's servers; `None` while it calls no server of either kind.
+    pub(super) fn uses_consul(&self) -> Option<bool> {
+        let is_idle = matches!(self.choice, Choice::Wait(_)) || self.survey.servers.is_empty();
+        (!is_idle).then(|| self.choice.cluster() == Some(Cluster::Consul))
+    }
+
+    /// Whether the client may call the server of this name.
+    pub(super) fn admits(&self, name: &str) -> bool {
+        !matches!(self.choice, Choice::Wait(_))
+            && self.survey.servers.get(name).is_some_and(|it| it.suits(self.choice.cluster()))
+    }
+
+    /// Why the client does not use a cluster that runs, and the remedy.
+    pub(super) fn doubt(&self) -> Option<String> {
+        self.choice.doubt().map(ToString::to_string)
+    }
+
+    /// The name of the server that this link observes.
+    pub(super) fn observed(&self, link: LinkId) -> Option<&String> {
+        self.survey.servers.iter().find(|(_, it)| it.observer == Some(link)).map(|(name, _)| name)
+    }
+
+    /// Whether this input concerns a link that only observes its server.
+    pub(super) fn observes(&self, input: &Input) -> bool {
+        link_of(input).is_some_and(|link| self.observed(link).is_some())
+    }
+
+    /// Takes an input for which [`Self::observes`] holds.
+    pub(super) fn on_observer(&mut self, input: &Input, datacenter: &str) {
+        let Some(name) = link_of(input).and_then(|link| self.observed(link)).cloned() else {
+            return;
+        };
+        match input {
+            Input::Connected { peer, .. } | Input::Message(_, Message::Hello(peer))
+                if peer.is_foreign(datacenter) => {}
+            Input::Connected { peer, .. } | Input::Message(_, Message::Hello(peer)) => {
+                self.on_greeting(&name, peer);
+            }
+            Input::Message(_, Message::Leaderless(it)) => self.on_leaderless(&name, *it),
+            Input::Closed(_) => {
+                self.survey.servers.get_mut(&name).into_iter().for_each(|it| it.observer = None);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn on_greeting(&mut self, name: &str, hello: &Hello) {
+        self.survey.greet(name, hello);
+    }
+
+    pub(super) fn on_leaderless(&mut self, name: &str, is_leaderless: bool) {
+        if let Some(server) = self.survey.servers.get_mut(name) {
+            server.has_leader = !is_leaderless;
+        }
+    }
+
+    /// Chooses again, and opens and closes the observers.
+    pub(super) fn review<'a>(
+        &mut self,
+        members: impl Iterator<Item = &'a Member>,
+        links: &mut Links,
+        outputs: &mut VecDeque<Output>,
+        now: Instant,
+    ) -> Review {
+        outputs.extend(self.survey.update(members, links).into_iter().map(Output::Close));
+        self.scene = self.survey.scene(&self.memory, now);
+        let own = self.scene.clusters.iter().find(|it| Some(it.cluster) == self.memory.own);
+        let is_up = own.is_some_and(|it| !it.is_down);
+        self.served = self.served.filter(|it| is_up && now.nanos_since(it.1) <= SYNC_GAP_MAX);
+        self.scene.is_steady =
+            self.served.is_some_and(|it| now.nanos_since(it.0) >= LEADER_TIMEOUT);
+        let before = std::mem::replace(&mut self.choice, rules::choose(&self.memory, &self.scene));
+        let is_served = is_up && self.choice.cluster() == self.memory.own;
+        self.served = self.served.filter(|_| is_served);
+        let is_observing = self.place_observers(is_served, links, outputs, now);
+        self.warn_of_doubt(now);
+        let is_waiting = |it: &Choice| matches!(it, Choice::Wait(_));
+        Review {
+            is_changed: before.cluster() != self.choice.cluster()
+                || is_waiting(&before) != is_waiting(&self.choice),
+            needs_sync: self.log_other_clusters(),
+            is_open: is_observing
+                || self.scene.clusters.len() > 1
+                || !self.scene.unheard.is_empty(),
+        }
+    }
+
+    /// Returns whether any server is to be observed. While its own cluster serves it, a client leaves alone the clusters that it
+    /// has weighed already, so that these do not carry the connections of its whole datacenter.
+    fn place_observers(
+        &mut self,
+        is_served: bool,
+        links: &mut Links,
+        outputs: &mut VecDeque<Output>,
+        now: Instant,
+    ) -> bool {
+        let unheard = self.survey.unheard(&self.memory);
+        let is_wanted = |(name, server): (&String, &survey::Server)| {
+            let is_weighed = server.cluster().is_some_and(|it| !self.memory.is_new(it));
+            unheard.contains(name) || !(self.admits(name) || is_served && is_weighed)
+        };
+        let wanted = Vec::from_iter(self.survey.servers.iter().map(is_wanted));
+        for (server, is_wanted) in self.survey.servers.values_mut().zip(&wanted) {
+            if !is_wanted {
+                outputs.extend(server.observer.take().map(Output::Close));
+            } else if server.observer.is_none() && server.next_dial <= now {
+                let link = links.new_id();
+                (server.observer, server.next_dial) = (Some(link), now.plus_nanos(REVIEW_INTERVAL));
+                outputs.push_back(Output::Dial(link, server.addr));
+            }
+        }
+        wanted.contains(&true)
+    }
+
+    fn warn_of_doubt(&mut self, now: Instant) {
+        let first = now.plus_nanos(FIRST_WARNING);
+        self.warn_at = self.choice.doubt().map(|_| self.warn_at.unwrap_or(first));
+        if let Some(doubt) = self.choice.doubt().filter(|_| self.warn_at <= Some(now)) {
+            tracing::warn!(target: "agent", "{doubt}");
+            self.warn_at = Some(now.plus_nanos(WARNING_INTERVAL));
+        }
+    }
+
+    /// The clusters with data beside the chosen one, each with the name of one of its servers.
+    fn others(&self) -> Vec<(Cluster, String)> {
+        let seen = self.scene.clusters.iter().filter(|it| !it.awaits_restore);
+        let seen = seen.filter_map(|it| Some((it.cluster, it.servers.first()?)));
+        let reported = self.survey.reported().map(|(id, name)| (Cluster::Uwasa(id), name));
+        let chosen = self.choice.cluster();
+        let is_other =
+            |cluster| chosen.is_some_and(|it| it != cluster) && Some(cluster) != self.memory.own;
+        let others = reported.chain(seen).filter(|(cluster, _)| is_other(*cluster));
+        others.map(|(cluster, name)| (cluster, name.clone())).collect()
+    }
+
+    /// Returns whether there was a new one.
+    fn log_other_clusters(&mut self) -> bool {
+        let known = self.logged.len();
+        for (cluster, name) in self.others() {
+            if self.logged.insert(cluster) {
+                tracing::warn!(
+                    target: "agent",
+                    "server {name} belongs to another cluster, and is not used: stop it if it is retired, or else keep the gossip of \
+                     the two apart. See docs/consul/two-clusters.md"
+                );
+            }
+        }
+        self.logged.len() > known
+    }
+
+    /// The chosen cluster has answered a sync, and has a leader. That makes it the client's own.
+    pub(super) fn confirm(&mut self, now: Instant) {
+        let Some(chosen) = self.choice.cluster() else { return };
+        let rivals = self.others();
+        let memory = &mut self.memory;
+        let before = memory.own.replace(chosen);
+        if before != Some(chosen) {
+            memory.left.extend(before.and_then(Cluster::id));
+            memory.addresses.clear();
+            self.served = None;
+        }
+        let own = self.scene.clusters.iter().filter(|it| it.cluster == chosen);
+        memory.left.extend(own.flat_map(|it| &it.predecessors));
+        memory.rivals.extend(rivals.into_iter().filter_map(|(cluster, _)| cluster.id()));
+        memory.rivals.retain(|id| Some(*id) != chosen.id() && !memory.left.contains(id));
+        let servers = &self.survey.servers;
+        memory
+            .addresses
+            .retain(|name, _| servers.get(name).is_some_and(|it| it.suits(Some(chosen))));
+        let members = self.survey.members_of(chosen);
+        memory.addresses.extend(members.map(|(name, it)| (name.clone(), it.addr)));
+        self.served = Some((self.served.map_or(now, |it| it.0), now));
+    }
+}
+
+const fn link_of(input: &Input) -> Option<LinkId> {
+    match input {
+        Input::Connected { link, .. } | Input::Message(link, _) | Input::Closed(link) => {
+            Some(*link)
+        }
+        _ => None,
+    }
+}
