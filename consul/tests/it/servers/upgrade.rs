@@ -80,15 +80,15 @@ fn all_serve(cluster: &Cluster, round: &str) {
     }
 }
 
-/// The state check finds the upgraded servers equal, and does not judge the others.
-fn check_states(leader: &Agent, upgraded: usize) {
+/// The state check finds the servers of the leader's protocol level equal, and does not judge the others.
+fn check_states(leader: &Agent, of_its_level: usize) {
     wait_for("the states are compared", || {
         let report = leader.send("POST", "/v1/operator/raft/verify", &Value::Null);
         let report = (report.status == 200).then(|| report.json())?;
         let servers = report["Servers"].as_array().unwrap();
         let count = |status: &str| servers.iter().filter(|it| it["Status"] == status).count();
         assert_eq!(count("diverged"), 0, "{report}");
-        (count("unchecked") == 3 - upgraded).then_some(())
+        (count("unchecked") == 3 - of_its_level).then_some(())
     });
 }
 
@@ -115,6 +115,7 @@ fn a_rolling_upgrade_may_skip_a_release() {
 
 fn upgrade_under_writes(release: &str) {
     let Some((mut cluster, _)) = old_cluster(release, |_| {}) else { return };
+    let has_same_level = ask(&cluster.agents[0], "/v1/agent/version").text().contains("0.1.5");
     let (is_over, acknowledged) = (&AtomicBool::new(false), &Mutex::default());
     let ips: Vec<Ipv4Addr> = cluster.agents.iter().map(|agent| agent.ip).collect();
     scope(|scope| {
@@ -129,7 +130,7 @@ fn upgrade_under_writes(release: &str) {
                 make_leader(&cluster, *leader);
                 all_serve(&cluster, &format!("{at}-{leader}"));
                 if *leader == at {
-                    check_states(&cluster.agents[at], at + 1);
+                    check_states(&cluster.agents[at], if has_same_level { 3 } else { at + 1 });
                 }
             }
         }
@@ -201,6 +202,11 @@ fn three_servers_of_release_e240127_open_with_their_acls() {
 #[test]
 fn three_servers_of_release_b87b5c2_open_with_their_acls() {
     open_three_servers("release-b87b5c2");
+}
+
+#[test]
+fn three_servers_of_release_0276b56_open_with_their_acls() {
+    open_three_servers("release-0276b56");
 }
 
 fn open_three_servers(fixture: &str) {

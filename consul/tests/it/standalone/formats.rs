@@ -210,6 +210,17 @@ fn release_e240127_opens_completely() {
 }
 
 #[test]
+fn release_0276b56_opens_completely() {
+    assert_opens_with_acls("release-0276b56", |agent| {
+        assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "0276b56");
+        let role = agent.get("/v1/acl/role/name/in-wal");
+        assert_eq!(role["TemplatedPolicies"][0]["TemplateVariables"]["Name"], "in-wal");
+        let roots = agent.get("/v1/connect/ca/roots");
+        assert_eq!(roots["ActiveRootID"], "4e6938a7-dd84-4c6d-a1cd-544b90d3e7ff");
+    });
+}
+
+#[test]
 fn release_b87b5c2_opens_completely() {
     assert_opens_with_acls("release-b87b5c2", |agent| {
         assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "b87b5c2");
