@@ -103,6 +103,10 @@ pub enum ClusterError {
     #[doc(hidden)]
     #[error("{NO_LEADER}: {0}")]
     ServerWaits(String),
+    /// [`Self::NoLeader`], with the reason for which a connection to a server fails.
+    #[doc(hidden)]
+    #[error("{NO_LEADER}: {0}")]
+    Obstructed(String),
 }
 
 impl From<&ClusterError> for api::Reply {
@@ -119,7 +123,7 @@ impl ClusterError {
     /// Whether no leader or server was available.
     #[must_use]
     pub fn is_unavailable(&self) -> bool {
-        matches!(self, Self::NoLeader | Self::NoServer | Self::ServerWaits(_))
+        matches!(self, Self::NoLeader | Self::NoServer | Self::ServerWaits(_) | Self::Obstructed(_))
     }
 
     /// Whether the request itself is at fault, so that repeating it is of no use. Any other error may pass.
@@ -135,6 +139,7 @@ impl ClusterError {
             | Self::Remote(_) => true,
             Self::NoLeader
             | Self::ServerWaits(_)
+            | Self::Obstructed(_)
             | Self::Transient(_)
             | Self::NoServer
             | Self::NoPath

@@ -98,7 +98,8 @@ impl Agent {
 
     pub(super) fn unavailable(&self) -> ClusterError {
         if self.knows_servers() {
-            self.waiting_servers().next().map_or(ClusterError::NoLeader, ClusterError::ServerWaits)
+            let obstacle = || self.obstacles.explain(&self.links, self.is_server(), self.now);
+            self.waiting_servers().next().map_or_else(obstacle, ClusterError::ServerWaits)
         } else {
             ClusterError::NoServer
         }

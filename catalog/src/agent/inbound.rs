@@ -275,9 +275,10 @@ impl Agent {
     ) -> RpcResponse {
         let can_fail_over =
             self.links.accepted.get(&link).is_some_and(|caller| caller.can_fail_over);
-        // Agents recognize this error by its exact text, and have the reason from the greeting.
-        let error =
-            if let ClusterError::ServerWaits(_) = error { &ClusterError::NoLeader } else { error };
+        // Agents recognize this error by its exact text, and have the reason from the greeting or from `Message::Obstacle`.
+        let has_reason =
+            matches!(error, ClusterError::ServerWaits(_) | ClusterError::Obstructed(_));
+        let error = if has_reason { &ClusterError::NoLeader } else { error };
         let tries_elsewhere = error.is_unavailable() && (task.is_pinned || can_fail_over);
         match &*task.request {
             _ if error.is_outdated() => RpcResponse::Outdated,

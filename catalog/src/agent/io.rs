@@ -154,6 +154,12 @@ pub enum Input {
     /// The servers sign no certificate for this client until they have a leader.
     #[doc(hidden)]
     SignerLacksLeader,
+    /// Why a dial has failed. [`Self::Closed`] follows.
+    #[doc(hidden)]
+    DialFailed(LinkId, super::DialFailure),
+    /// Why this client gets no certificate from `auto_encrypt`; `None` once that no longer keeps it from the servers.
+    #[doc(hidden)]
+    NoCertificate(Option<String>),
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.

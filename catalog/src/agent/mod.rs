@@ -34,6 +34,7 @@ mod load;
 mod members;
 #[cfg(test)]
 mod net;
+mod obstacles;
 mod operator;
 pub mod pools;
 mod progress;
@@ -69,6 +70,8 @@ pub use io::{Input, LinkId, Output, RequestId, Settings, VERSION};
 #[doc(hidden)]
 pub use load::{Meter, RateLimits};
 pub use members::Member;
+#[doc(hidden)]
+pub use obstacles::{DialFailure, DialStage};
 #[doc(hidden)]
 pub use response::answer_dns;
 pub use response::{Response, outcome};
@@ -120,6 +123,7 @@ pub struct Agent {
     discovery: Discovery,
     consul: consul_servers::ConsulServers,
     balance: balance::Balance,
+    obstacles: obstacles::Obstacles,
     load: load::Load,
     seeds: seeds::Seeds,
     wan: Wan,
@@ -177,6 +181,7 @@ impl Agent {
             acl,
             members: Members::new(&settings),
             balance: balance::Balance::default(),
+            obstacles: obstacles::Obstacles::default(),
             load: load::Load::new(&settings.context.node, now),
             settings,
             rng,
@@ -317,7 +322,9 @@ impl Agent {
     /// Handles one input.
     pub fn handle(&mut self, input: Input, now: Instant) {
         self.now = now;
+        self.obstacles.observe(&input, &self.links, now, &mut self.outputs);
         match input {
+            Input::DialFailed(..) | Input::NoCertificate(_) => {}
             Input::Timeout => {
                 self.load.advance(now);
                 self.confirmations

@@ -73,6 +73,9 @@ pub struct Read {
     #[serde(default, skip_serializing_if = "is_default")]
     #[doc(hidden)]
     pub has_default_wait: bool,
+    /// The caller wants the CA's roots in PEM. The agent that it has called converts them, so servers of any kind will do.
+    #[serde(skip)]
+    pub(crate) as_pem: bool,
 }
 
 /// What a read asks for.
@@ -176,6 +179,7 @@ impl Read {
             max_stale: None,
             cached: false,
             has_default_wait: true,
+            as_pem: false,
         }
     }
 

@@ -8,6 +8,8 @@ use uwasa_core::time::{Instant, SECOND};
 
 /// How long a certificate is valid.
 pub const LIFETIME: Duration = Duration::from_secs(72 * 3_600);
+/// How the common name of the CA begins. Agents recognize the CA by it, and never trust it for a server.
+pub const CA_NAME_PREFIX: &str = "auto_encrypt CA ";
 /// Requests per second: in all, and from one address.
 const RATE_MAX: usize = 100;
 const RATE_PER_ADDRESS_MAX: usize = 10;
@@ -80,27 +82,77 @@ pub enum Refusal {
     ServerName(String),
 }
 
+/// Why a DNS name cannot be in a client's certificate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum InvalidHost {
+    /// TLS clients look for an address only among the addresses.
+    #[error("it is an IP address: put addresses in ip_san")]
+    Address,
+    /// Its syntax is wrong.
+    #[error(
+        "it is no DNS name: use labels of 1 to 63 ASCII letters, digits, - and _, joined by dots; the first label may be *"
+    )]
+    Malformed,
+    /// It is reserved.
+    #[error("it would match the name of a server: choose another name")]
+    ServerName,
+}
+
+/// Checks an entry of `auto_encrypt.dns_san`.
+///
+/// # Errors
+/// [`InvalidHost`].
+pub fn check_host(host: &str, datacenter: &str, domain: &str) -> Result<(), InvalidHost> {
+    let (name, domain) =
+        (host.trim_end_matches('.').to_lowercase(), domain.trim_matches('.').to_lowercase());
+    let labels: Vec<_> = name.splitn(3, '.').collect();
+    let is_reserved = matches!(labels[..], ["server" | "*", zone, rest]
+        if rest == domain && (zone == datacenter || !["service", "node"].contains(&zone)));
+    let is_label = |label: &str| {
+        (1..=63).contains(&label.len())
+            && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    };
+    if is_reserved {
+        Err(InvalidHost::ServerName)
+    } else if host.parse::<IpAddr>().is_ok() {
+        Err(InvalidHost::Address)
+    } else if host.len() > 253 || !host.strip_prefix("*.").unwrap_or(host).split('.').all(is_label)
+    {
+        Err(InvalidHost::Malformed)
+    } else {
+        Ok(())
+    }
+}
+
 impl Names {
-    /// The node on which the caller needs `node:write`.
+    /// The node on which the caller needs `node:write`, and the names to certify for it under this trust domain.
+    ///
+    /// A malformed DNS name is left out, because some TLS libraries would match one such as `s*.dc1.consul` with a server's. It is no
+    /// reason to refuse, because clients of 0.1.5 send their `dns_san` unchecked.
     ///
     /// # Errors
     /// [`Refusal`].
-    pub fn node(&self, datacenter: &str, domain: &str) -> Result<String, Refusal> {
+    pub fn grant(
+        self,
+        trust_domain: &str,
+        datacenter: &str,
+        domain: &str,
+    ) -> Result<(String, Self), Refusal> {
         let [uri] = &self.uris[..] else { return Err(Refusal::Uri) };
         let (asked, node) = parts(uri).filter(|it| !it.1.is_empty()).ok_or(Refusal::Uri)?;
         if asked != datacenter {
             return Err(Refusal::Datacenter(asked.to_owned()));
         }
-        let domain = domain.trim_matches('.').to_lowercase();
-        let is_reserved = |host: &&String| {
-            let host = host.trim_end_matches('.').to_lowercase();
-            let labels: Vec<_> = host.splitn(3, '.').collect();
-            matches!(labels[..], ["server" | "*", zone, rest]
-                if rest == domain && (zone == datacenter || !["service", "node"].contains(&zone)))
-        };
-        if let Some(host) = self.hosts.iter().find(is_reserved) {
-            return Err(Refusal::ServerName(host.clone()));
+        let mut hosts = Vec::new();
+        for host in self.hosts {
+            match check_host(&host, datacenter, domain) {
+                Ok(()) => hosts.push(host),
+                Err(InvalidHost::ServerName) => return Err(Refusal::ServerName(host)),
+                Err(InvalidHost::Address | InvalidHost::Malformed) => {}
+            }
         }
-        Ok(percent_decode_str(node).decode_utf8().map_err(|_| Refusal::Uri)?.into_owned())
+        let node = percent_decode_str(node).decode_utf8().map_err(|_| Refusal::Uri)?.into_owned();
+        let uris = vec![client_uri(trust_domain, datacenter, &node)];
+        Ok((node, Self { uris, hosts, addresses: self.addresses }))
     }
 }

@@ -5,5 +5,8 @@ mod renewal;
 #[cfg(test)]
 mod tests;
 
-pub use grant::{Admission, LIFETIME, Names, Refusal, client_uri, is_client_uri};
-pub use renewal::Renewal;
+pub use grant::{
+    Admission, CA_NAME_PREFIX, InvalidHost, LIFETIME, Names, Refusal, check_host, client_uri,
+    is_client_uri,
+};
+pub use renewal::{Clocks, Renewal};

@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use uwasa_core::time::{Instant, SECOND};
 
@@ -12,6 +13,99 @@ fn at(second: u64) -> Instant {
     Instant::ZERO.plus_nanos(second * SECOND)
 }
 
+/// The date at the client's start.
+const START: u64 = 1_000 * HOUR;
+
+fn clocks(second: u64, date: u64) -> Clocks {
+    Clocks { now: at(second), date: Duration::from_secs(date) }
+}
+
+/// The validity of a certificate that a server signs on this date.
+fn signed_on(date: u64) -> std::ops::Range<Duration> {
+    let from = Duration::from_secs(date - 60);
+    from..from + LIFETIME
+}
+
+/// Runs a connected client for ten hours. `dates` gives its own date and the server's at each second. Returns when it got
+/// certificates, and its log.
+fn with_dates(dates: impl Fn(u64) -> [u64; 2]) -> (Vec<u64>, Vec<String>) {
+    let (mut client, mut issued, mut log) = (Renewal::default(), Vec::new(), Vec::new());
+    for second in 0..10 * HOUR {
+        let [own, servers] = dates(second);
+        if client.poll(Some(SERVER), clocks(second, own), 0).is_some() {
+            client.on_issued("a".to_owned(), signed_on(servers), clocks(second, own), 0);
+            issued.push(second);
+        }
+        log.extend(client.warning(at(second)));
+    }
+    (issued, log)
+}
+
+/// The date at `second` on a host whose clock jumps by `hours` at the second `from`.
+fn jumped(second: u64, from: u64, hours: i64) -> u64 {
+    (START + second).saturating_add_signed(if second < from { 0 } else { hours * 3_600 })
+}
+
+#[test]
+fn a_sleep_or_a_clock_that_is_set_back_renews_at_once_unless_the_certificate_still_fits() {
+    for (hours, expected) in [
+        (96, &[0, 2 * HOUR][..]),
+        (40, &[0, 2 * HOUR]),
+        (-3, &[0, 2 * HOUR]),
+        (1, &[0]),
+        (-1, &[0]),
+    ] {
+        let (issued, log) = with_dates(|second| [jumped(second, 2 * HOUR, hours); 2]);
+        assert_eq!((&*issued, &*log), (expected, &[][..]), "{hours}");
+    }
+}
+
+#[test]
+fn a_certificate_from_a_server_whose_clock_was_set_later_is_replaced() {
+    let (issued, _) = with_dates(|second| [jumped(second, 100, 96), jumped(second, 105, 96)]);
+    assert_eq!(issued, [0, 100, 110]);
+}
+
+#[test]
+fn a_clock_that_stays_wrong_is_logged_once_and_causes_no_flood_of_requests() {
+    for hours in [-96, 96] {
+        let (issued, log) = with_dates(|second| [jumped(second, 0, hours), START + second]);
+        assert!(issued.len() < 20, "{issued:?}");
+        assert!(matches!(&log[..], [line] if line.contains("set the clock")), "{log:?}");
+    }
+}
+
+#[test]
+fn a_client_that_wakes_without_a_server_says_that_its_certificate_has_expired() {
+    let mut client = Renewal::default();
+    client.on_issued("a".to_owned(), signed_on(START), clocks(0, START), 0);
+    assert_eq!(client.poll(None, clocks(10, START + 96 * HOUR), 0), None);
+    assert!(client.warning(at(15)).is_some_and(|it| it.contains("has expired: no server")));
+}
+
+#[test]
+fn a_failed_request_is_an_obstacle_only_until_the_client_is_connected() {
+    let mut client = Renewal::default();
+    client.on_dial(SERVER);
+    assert_eq!(client.poll(None, clocks(0, START), 0), Some(SERVER));
+    client.on_failed("ACL not found".to_owned(), at(0));
+    assert_eq!((client.obstacle(), client.prefers_file()), (Some("ACL not found"), true));
+    assert_eq!(client.poll(Some(SERVER), clocks(9, START), 0), Some(SERVER));
+    client.on_failed("ACL not found".to_owned(), at(9));
+    assert_eq!((client.obstacle(), client.prefers_file()), (None, false));
+}
+
+#[test]
+fn a_client_with_a_certificate_asks_only_a_server_that_it_has_reached() {
+    let mut client = Renewal::default();
+    client.on_issued("a".to_owned(), signed_on(START), clocks(0, START), 0);
+    client.on_dial(SERVER);
+    client.on_failed_dial(SERVER, false);
+    assert_eq!(client.poll(None, clocks(9, START), 0), None);
+    client.on_failed_dial(SERVER, true);
+    assert_eq!(client.poll(None, clocks(9, START), 0), Some(SERVER));
+}
+
 /// Runs a client for a week. `root` is the CA of the servers while they are up. Returns when it got certificates, and its log.
 fn week(seed: u64, root: impl Fn(u64) -> Option<&'static str>) -> (Vec<u64>, Vec<String>) {
     let (mut client, mut issued, mut log) = (Renewal::default(), Vec::new(), Vec::new());
@@ -22,10 +116,11 @@ fn week(seed: u64, root: impl Fn(u64) -> Option<&'static str>) -> (Vec<u64>, Vec
             if is_valid {
                 client.on_root(root, now)
             } else {
-                client.on_refused(SERVER)
+                client.on_failed_dial(SERVER, true)
             }
-            if client.poll(is_valid.then_some(SERVER), now, random).is_some() {
-                client.on_issued(root.to_owned(), LIFETIME, now, random);
+            let clocks = clocks(second, START + second);
+            if client.poll(is_valid.then_some(SERVER), clocks, random).is_some() {
+                client.on_issued(root.to_owned(), signed_on(START + second), clocks, random);
                 issued.push(second);
             }
         }
@@ -40,7 +135,7 @@ fn clients_renew_in_time_and_not_together() {
     for seed in 0..20 {
         let (issued, log) = week(seed, |_| Some("a"));
         assert!(issued.len() >= 4 && log.is_empty(), "{issued:?} {log:?}");
-        assert!(issued.windows(2).all(|it| (36 * HOUR..51 * HOUR).contains(&(it[1] - it[0]))));
+        assert!(issued.windows(2).all(|it| (36 * HOUR - 60..51 * HOUR).contains(&(it[1] - it[0]))));
         hours.insert(issued[1] / HOUR);
     }
     assert!(hours.len() > 6, "{hours:?}");
@@ -65,8 +160,8 @@ fn a_new_ca_renews_at_once() {
 fn a_server_that_keeps_refusing_is_asked_with_backoff_and_logged_once() {
     let (mut client, mut requests, mut log) = (Renewal::default(), 0, Vec::new());
     for now in (0..400).map(at) {
-        client.on_refused(SERVER);
-        if client.poll(None, now, 0).is_some() {
+        client.on_failed_dial(SERVER, true);
+        if client.poll(None, Clocks { now, date: Duration::ZERO }, 0).is_some() {
             client.on_failed("Permission denied".to_owned(), now);
             requests += 1;
         }
@@ -89,7 +184,8 @@ fn one_address_cannot_use_up_the_rate() {
 fn only_one_client_identity_and_no_server_name_is_certified() {
     let node = |uris: &[&str], host: &str| {
         let uris = uris.iter().map(|&it| it.to_owned()).collect();
-        Names { uris, hosts: vec![host.to_owned()], ..Names::default() }.node("dc1", "consul.")
+        let names = Names { uris, hosts: vec![host.to_owned()], ..Names::default() };
+        names.grant("x", "dc1", "consul.").map(|(node, _)| node)
     };
     let own = &*client_uri("unknown", "dc1", "a/id/ü b");
     for host in ["localhost", "server.example.com", "*.service.consul", "client.dc1.consul"] {
@@ -107,4 +203,19 @@ fn only_one_client_identity_and_no_server_name_is_certified() {
         node(&[&client_uri("x", "dc2", "a")], "a"),
         Err(Refusal::Datacenter("dc2".to_owned()))
     );
+}
+
+#[test]
+fn a_malformed_dns_name_is_not_certified() {
+    let valid = ["a", "_a-1.B", "*.example.com"];
+    let long = ["a".repeat(64), "a.".repeat(127) + "a"];
+    let malformed = ["", "a b", "bücher.example", "a..b", "a.", "*", "s*.dc1.consul", "a:8501"];
+    let malformed = malformed.into_iter().chain(long.iter().map(String::as_str));
+    for host in malformed.clone() {
+        assert_eq!(check_host(host, "dc1", "consul"), Err(InvalidHost::Malformed), "{host}");
+    }
+    assert_eq!(check_host("192.0.2.1", "dc1", "consul"), Err(InvalidHost::Address));
+    let hosts = malformed.chain(valid).map(str::to_owned).collect();
+    let names = Names { uris: vec![client_uri("x", "dc1", "a")], hosts, ..Names::default() };
+    assert!(names.grant("x", "dc1", "consul").is_ok_and(|(_, names)| names.hosts == valid));
 }

@@ -9,6 +9,7 @@ mod agent;
 mod agent_request;
 mod autopilot;
 mod body;
+mod ca;
 mod catalog;
 mod coordinate;
 #[cfg(test)]

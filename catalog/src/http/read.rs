@@ -30,6 +30,9 @@ pub(crate) fn is_discovery(read: &Read) -> bool {
 
 /// The response to a read.
 pub(crate) fn respond(read: &Read, reply: Reply) -> Response {
+    if read.as_pem {
+        return super::ca::as_pem(reply);
+    }
     if !is_discovery(read) || reply.read.is_none() || matches!(reply.result, Err(Error::Failed(_)))
     {
         return reply.into();
@@ -96,6 +99,7 @@ impl Ask<'_> {
             max_stale,
             cached,
             has_default_wait,
+            as_pem: false,
         }))
     }
 }

@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use super::target::{self, Params};
 use super::{
-    AgentRequest, Ask, Outcome, Request, RequestContext, Response, acl, agent, autopilot, catalog,
-    coordinate, kv, query, registration, session, summary, tenancy, txn,
+    AgentRequest, Ask, Outcome, Request, RequestContext, Response, acl, agent, autopilot, ca,
+    catalog, coordinate, kv, query, registration, session, summary, tenancy, txn,
 };
 use crate::api::{Error, Mutation, Operation, Operator, Query};
 use crate::entry::CaChange;
@@ -104,7 +104,7 @@ const ROUTES: &[Route] = &[
     Route("/v1/operator/auto-encrypt/ca", "DELETE", |ask| {
         ask.write(Mutation::Ca(CaChange::Delete))
     }),
-    Route("/v1/connect/ca/roots", GET, |ask| ask.read(Query::CaRoots)),
+    Route("/v1/connect/ca/roots", GET, ca::roots),
     Route("/v1/agent/connect/ca/roots", GET, |ask| ask.read(Query::CaRoots)),
     Route("/v1/snapshot", "GET,PUT", agent::snapshot),
     Route("/v1/internal/ui/nodes", GET, |ask| ask.read(Query::NodeSummary)),

@@ -21,6 +21,7 @@ const PONG: u8 = 9;
 const INVALIDATE: u8 = 10;
 pub(super) const PAUSE: u8 = 12;
 const PROGRESS: u8 = 13;
+const OBSTACLE: u8 = 14;
 
 /// The estimated size of an encoded value, apart from its body.
 const VALUE_BYTES: usize = 128;
@@ -56,6 +57,9 @@ pub enum Message {
     /// Qualifies the pong that follows it.
     #[doc(hidden)]
     Progress(Box<Progress>),
+    /// From a server without a leader: why its handshake with another server fails.
+    #[doc(hidden)]
+    Obstacle(String),
 }
 
 /// A server's report on the followed subscriptions that have reached it before a ping. It has compared each with its state, and
@@ -141,6 +145,10 @@ impl Message {
                 entry::encode(progress, out);
                 PROGRESS
             }
+            Self::Obstacle(why) => {
+                out.put_slice(why.as_bytes());
+                OBSTACLE
+            }
             Self::Ping(time) => {
                 out.put_u64_le(*time);
                 PING
@@ -167,6 +175,7 @@ impl Message {
             HELLO => entry::decode(&payload).ok().map(Self::Hello),
             PAUSE => Some(Self::Pause(*payload == [1])),
             LEADERLESS => Some(Self::Leaderless(*payload == [1])),
+            OBSTACLE => Some(Self::Obstacle(String::from_utf8_lossy(&payload).into_owned())),
             PROGRESS => Some(Self::Progress(entry::decode(&payload)?)),
             INVALIDATE => Some(Self::Invalidate(entry::decode(&payload)?)),
             _ => match (kind, payload.try_get_u64_le()) {
@@ -194,6 +203,7 @@ impl Message {
                 Self::Reply(_, response) => VALUE_BYTES + response.body_bytes(),
                 Self::Cancel(_) | Self::Ping(_) | Self::Pong(_) => 8,
                 Self::Progress(it) => 8 * (2 + it.answered.len() + it.unconfirmed.len()),
+                Self::Obstacle(why) => why.len(),
                 Self::Leaderless(_) | Self::Pause(_) => 1,
             }
     }
@@ -214,6 +224,7 @@ mod tests {
             Message::Cancel(9),
             Message::Leaderless(true),
             Message::Pause(true),
+            Message::Obstacle("unknown CA".to_owned()),
             Message::Progress(Box::new(Progress {
                 lag: [1, 2],
                 answered: vec![3],

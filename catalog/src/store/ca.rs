@@ -30,7 +30,7 @@ impl Store {
         let (id, index) = (ca.id.to_string(), self.watched_index(&Watched::Ca));
         json!({"ActiveRootID": id, "TrustDomain": ca.trust_domain(), "Roots": [{
             "ID": id, "Name": "auto_encrypt CA", "RootCert": ca.certificate, "IntermediateCerts": null, "Active": true,
-            "PrivateKeyType": "ec", "PrivateKeyBits": 256, "CreateIndex": index, "ModifyIndex": index,
+            "PrivateKeyType": "ec", "PrivateKeyBits": ca.key_bits(), "CreateIndex": index, "ModifyIndex": index,
         }]})
     }
 

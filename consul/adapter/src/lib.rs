@@ -2,6 +2,7 @@
 //!
 //! To the agent, such a server is one more link: [`serve`] turns each of its calls into Consul's, loads the rows of the results into
 //! a small state store, and answers from that. Only `connection`, `link`, `backup` and `sign` do I/O; the rest is written against [`Server`].
+//! Uwasa's servers use `sign` too, because they issue certificates by Consul's call.
 #![allow(
     clippy::wildcard_enum_match_arm,
     reason = "most code picks one kind of value or request, and treats the others alike"

@@ -74,21 +74,55 @@ fn load(path: &Path) -> Result<AgentTokens, TokensError> {
     named.into_iter().filter(|(_, token)| !token.is_empty()).map(known).collect()
 }
 
-/// The tokens with which an agent would start. It changes no file.
-pub(crate) fn preview(config: &Config) -> Result<AgentTokens, TokensError> {
-    let mut tokens = config.acl.settings.tokens.clone();
+/// How to replace an agent token that the servers refuse. `consul reload` and `consul acl set-agent-token` would not work: without a
+/// server, the agent cannot check their callers.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AgentTokenRemedy {
+    #[error("set acl.tokens.agent to a token with node:write on this node, and send SIGHUP")]
+    Configure,
+    #[error(
+        "the agent token is the one saved in {}, which overrides acl.tokens.agent: remove the entry \"agent\" there, set \
+         acl.tokens.agent to a token with node:write on this node, and send SIGHUP",
+        .0.display()
+    )]
+    RemoveSaved(PathBuf),
+}
+
+/// The agent token with which an agent would start. It changes no file.
+pub(crate) fn preview_agent_token(
+    config: &Config,
+) -> Result<(Secret, AgentTokenRemedy), TokensError> {
+    let (mut tokens, mut remedy) =
+        (config.acl.settings.tokens.clone(), AgentTokenRemedy::Configure);
     if config.has_acls() && config.acl.persists_tokens {
         // Before the first start, only Consul's file exists.
         for directory in [config.data_dir.clone().into(), shared_files(&config.data_dir)] {
-            tokens.extend(load(&directory.join(TOKENS_FILE))?);
+            let path = directory.join(TOKENS_FILE);
+            let saved = load(&path)?;
+            if saved.contains_key(&TokenKind::Agent) {
+                remedy = AgentTokenRemedy::RemoveSaved(path);
+            }
+            tokens.extend(saved);
         }
     }
-    Ok(tokens)
+    let given = |kind| tokens.get(&kind).filter(|it| !it.is_empty()).cloned();
+    Ok((given(TokenKind::Agent).or_else(|| given(TokenKind::Default)).unwrap_or_default(), remedy))
 }
 
 impl State {
     fn current(&self) -> AgentTokens {
         self.configured.clone().into_iter().chain(self.set.clone()).collect()
+    }
+
+    /// Logs each token of the configuration that has no effect.
+    fn warn_of_overrides(&self) {
+        let Some(path) = &self.file else { return };
+        for (kind, saved) in &self.set {
+            if self.configured.get(kind).is_some_and(|it| it != saved) {
+                let (name, path) = (kind.name(), path.display());
+                tracing::warn!(target: "agent", "the {name} token of {path} overrides that of the configuration: to use the latter, remove the entry \"{name}\" from that file and send SIGHUP");
+            }
+        }
     }
 }
 
@@ -101,13 +135,9 @@ impl Tokens {
         let file = is_kept.then(|| shared_files(&config.data_dir).join(TOKENS_FILE));
         file.iter().for_each(|path| remove_leftovers(path));
         let set = file.as_deref().map(load).transpose()?.unwrap_or_default();
-        let configured = config.acl.settings.tokens.clone();
-        for (kind, _) in
-            set.iter().filter(|(kind, token)| configured.get(kind).is_some_and(|it| it != *token))
-        {
-            tracing::warn!(target: "agent", "the {} token of {TOKENS_FILE} overrides that of the configuration", kind.name());
-        }
-        Ok(Self(Arc::new(Mutex::new(State { configured, set, file }))))
+        let state = State { configured: config.acl.settings.tokens.clone(), set, file };
+        state.warn_of_overrides();
+        Ok(Self(Arc::new(Mutex::new(state))))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -116,6 +146,13 @@ impl Tokens {
 
     pub(crate) fn current(&self) -> AgentTokens {
         self.lock().current()
+    }
+
+    pub(crate) fn agent_token_remedy(&self) -> AgentTokenRemedy {
+        let state = self.lock();
+        let is_saved = state.set.get(&TokenKind::Agent).is_some_and(|it| !it.is_empty());
+        let file = state.file.clone().filter(|_| is_saved);
+        file.map_or(AgentTokenRemedy::Configure, AgentTokenRemedy::RemoveSaved)
     }
 
     /// Saves a token and then uses it. This blocks on the disk.
@@ -143,12 +180,19 @@ impl Tokens {
         Ok(())
     }
 
-    /// Takes the tokens of a reloaded configuration. Those of the API stay only if they are saved. This may block.
+    /// Takes the tokens of a reloaded configuration. Those of the API stay only if they are in the file, which an operator may have
+    /// edited. This blocks on the disk.
     pub(crate) fn reload(&self, driver: &Driver, configured: AgentTokens) {
         let mut state = self.lock();
-        let is_kept = state.file.is_some();
-        state.set.retain(|_, token| is_kept && !token.is_empty());
+        match state.file.as_deref().map(load).transpose() {
+            Ok(saved) => state.set = saved.unwrap_or_default(),
+            Err(error) => {
+                tracing::warn!(target: "agent", "the saved tokens stay as they were: {error}");
+                state.set.retain(|_, token| !token.is_empty());
+            }
+        }
         state.configured = configured;
+        state.warn_of_overrides();
         driver.set_tokens(state.current());
     }
 }

@@ -2,7 +2,6 @@
 
 mod client;
 mod server;
-mod x509;
 
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
@@ -10,14 +10,14 @@ use tokio_rustls::TlsAcceptor;
 use uwasa_catalog::acl::{ANONYMOUS_SECRET, Denied, Resource, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::api::{self, Mutation, Operation, Write};
-use uwasa_catalog::auto_encrypt::{Admission, Refusal, client_uri};
-use uwasa_catalog::entry::CaChange;
+use uwasa_catalog::auto_encrypt::{Admission, Refusal};
+use uwasa_catalog::entry::{Ca, CaChange};
 use uwasa_catalog::rpc::{Credential, RpcRequest};
-use uwasa_consul_adapter::sign::{self, Request, Signed};
+use uwasa_consul_adapter::sign::{self, Request, Signed, x509};
 use uwasa_core::text::start;
 
-use super::x509;
 use crate::agent::Agent;
+use crate::rng;
 use crate::tls::refused;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -26,7 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
 enum SignError {
-    #[error("the server issues no certificates: set auto_encrypt.allow_tls there")]
+    #[error("the server issues no certificates: set auto_encrypt.allow_tls there, and restart it")]
     Off,
     #[error(
         "the servers have no CA yet: it needs a leader with auto_encrypt.allow_tls, no server older than that feature, \
@@ -53,6 +53,7 @@ pub(super) async fn keep_ca(agent: Arc<Agent>) {
             (view.store.ca().cloned(), view.status.leads && !driver.awaits_restore(&view));
         drop(view);
         if ca != trusted {
+            log_change(trusted.as_ref(), ca.as_ref());
             if let Err(error) = agent.tls.trust_clients_of(ca.as_ref().map(|it| &*it.certificate)) {
                 tracing::error!(target: "agent", "auto_encrypt: replace the stored CA, which cannot be used: {error}");
             }
@@ -68,10 +69,24 @@ pub(super) async fn keep_ca(agent: Arc<Agent>) {
     }
 }
 
+fn log_change(before: Option<&Ca>, after: Option<&Ca>) {
+    if let Some(Ca { id, .. }) = before {
+        tracing::warn!(target: "agent", "auto_encrypt: the CA {id} was deleted or replaced by a restore, so its clients need new certificates");
+    }
+    if let Some(Ca { id, .. }) = after {
+        tracing::info!(target: "agent", "auto_encrypt: the CA {id} now signs the certificates of clients");
+    }
+}
+
 async fn create_ca(agent: &Agent) -> Result<(), SignError> {
-    let write = Write(Box::new(Mutation::Ca(CaChange::Create(x509::new_ca()?))));
+    let id = rng::id();
+    let write = Write(Box::new(Mutation::Ca(CaChange::Create(x509::new_ca(id)?))));
     let request = RpcRequest::Api(api::Request::new(Operation::Write(write)));
     agent.driver.submit(Credential::Server.wrap(request.into())).await?;
+    // The write has no effect if another leader was faster.
+    if agent.driver.view().store.ca().is_some_and(|ca| ca.id == id) {
+        tracing::info!(target: "agent", "auto_encrypt: created the CA {id}; its key is in the servers' data and in backups");
+    }
     Ok(())
 }
 
@@ -105,13 +120,16 @@ async fn issue(agent: &Agent, request: &Request) -> Result<Signed, SignError> {
     let config = &agent.config;
     config.issues_certificates().then_some(()).ok_or(SignError::Off)?;
     let ca = agent.driver.view().store.ca().cloned().ok_or(SignError::NoCa)?;
-    let (key, mut names) = x509::read_request(&request.csr)?;
-    let node = names.node(&config.datacenter, &config.dns.domain)?;
+    let (key, names) = x509::read_request(&request.csr)?;
+    let (node, names) = names.grant(&ca.trust_domain(), &config.datacenter, &config.dns.domain)?;
     // This server's default token is not lent to the caller.
     let anonymous = Secret::from(ANONYMOUS_SECRET);
     let caller = agent.driver.identify_for_cluster(request.token.or(&anonymous)).await?;
     caller.require(Resource::Node.write(&node))?;
-    names.uris = vec![client_uri(&ca.trust_domain(), &config.datacenter, &node)];
     tracing::debug!(target: "agent", "auto_encrypt: signing a certificate for node {:?}", start(&node, 200));
-    Ok(Signed { chain: x509::sign(&ca, &key, names)?, root: ca.id.to_string() })
+    Ok(Signed {
+        chain: x509::sign(&ca, &key, names, rng::bytes(), SystemTime::now())?,
+        root: ca.id.to_string(),
+        verifies_server_name: Some(agent.tls.settings().verifies_server_name()),
+    })
 }

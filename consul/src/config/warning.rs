@@ -45,6 +45,8 @@ pub(crate) enum Warning {
         "auto_encrypt.ip_san: {0:?} is skipped, because it is no IP address: put names in dns_san"
     )]
     IpSan(String),
+    #[error("auto_encrypt.dns_san: {0:?} is skipped, because {1}")]
+    DnsSan(String, uwasa_catalog::auto_encrypt::InvalidHost),
     #[error(
         "auto_encrypt.allow_tls gives a certificate to anybody who reaches the server port: enable ACLs with default_policy = \"deny\""
     )]

@@ -88,7 +88,9 @@ pub(super) async fn reload(
     agent.driver.with(|agent, now| agent.set_node_meta(config.agent.node_meta.clone(), now));
     let (tokens, driver, configured) =
         (agent.tokens.clone(), agent.driver.clone(), config.acl.settings.tokens.clone());
-    tokio::task::spawn_blocking(move || tokens.reload(&driver, configured)).await?;
+    let log = tracing::dispatcher::get_default(Clone::clone);
+    let reload = move || tokens.reload(&driver, configured);
+    tokio::task::spawn_blocking(move || tracing::dispatcher::with_default(&log, reload)).await?;
     agent.driver.with(|agent, _| agent.set_rate_limits(config.limits.rates()));
     agent.tls.replace(&tls)?;
     if let Some(running) = agent.dns.get() {

@@ -37,7 +37,7 @@ impl Driver {
         let Opened { adapter, broken, certificate, has_leader } =
             open(&settings, (addr, server), (&sent, self.0.address))
                 .await
-                .inspect_err(|error| self.0.tls.on_failed_dial(addr, error))?;
+                .inspect_err(|error| super::dial::report_failure(self, id, addr, error))?;
         self.step(|state, now| {
             state.adapters.retain(|_, it| it.strong_count() > 0);
             state.adapters.insert(id, Arc::downgrade(&adapter));

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
-use uwasa_catalog::agent::{Input, LinkId};
+use uwasa_catalog::agent::{DialFailure, DialStage, Input, LinkId};
 
 use super::link::Registration;
 use super::writer::Outgoing;
@@ -64,6 +64,26 @@ pub(super) async fn all(driver: Driver, mut dials: mpsc::UnboundedReceiver<Dial>
     }
 }
 
+/// Tells the agent why a dial has failed, and the renewal schedule whether the server was reached.
+pub(super) fn report_failure(driver: &Driver, link: LinkId, addr: SocketAddr, error: &io::Error) {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, Other, UnexpectedEof};
+    let (stage, why) = if let Some(why) = tls::refusal(error) {
+        (DialStage::Refused, why)
+    } else if error.kind() == Other {
+        // What answers is no server of this kind, or is one of Consul's and has refused the first call.
+        (DialStage::Refused, error.to_string())
+    } else if [BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof]
+        .contains(&error.kind())
+    {
+        (DialStage::HungUp, "it closes the connection: see its log".to_owned())
+    } else {
+        let why = format!("{}: check that it runs, and that its port is reachable", os_text(error));
+        (DialStage::Unreachable, why)
+    };
+    driver.0.tls.renewal().report(|it| it.on_failed_dial(addr, stage != DialStage::Unreachable));
+    driver.handle(Input::DialFailed(link, DialFailure { stage, why }));
+}
+
 async fn run(
     driver: &Driver,
     link: LinkId,
@@ -71,7 +91,7 @@ async fn run(
     outgoing: mpsc::Receiver<Outgoing>,
 ) -> io::Result<()> {
     let settings = driver.0.tls.settings_to_dial(addr).await;
-    let failed = |error: &_| driver.0.tls.on_failed_dial(addr, error);
+    let failed = |error: &_| report_failure(driver, link, addr, error);
     let foreign = driver.with(|agent, _| {
         let datacenter = agent.peer_datacenter(link);
         (datacenter != agent.hello().datacenter).then(|| datacenter.to_owned())

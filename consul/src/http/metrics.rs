@@ -123,6 +123,10 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
     gauges.extend(agent.driver.with(|agent, _| agent.gauges()));
     gauges.extend(agent.driver.pool().gauges());
     gauges.extend(agent.tls.settings().certificates.gauges(UnixTime::now()));
+    if agent.config.requests_certificate() {
+        let left = agent.tls.settings().issued_seconds_left(UnixTime::now());
+        gauges.push(("agent.tls.auto_encrypt.expiry", left));
+    }
     gauges
 }
 

@@ -106,33 +106,43 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let exchange = async {
-        let mut response = Vec::new();
-        entry::encode(own, &mut response);
-        stream.write_all(&preamble(VERSION, &response)).await?;
-        stream.flush().await?;
-        let mut head = [0; 12];
-        stream.read_exact(&mut head).await?;
-        let [magic @ .., version, a, b, c, d] = head;
-        if magic != MAGIC {
-            return Err(io::Error::other("what answers there is no server of this kind"));
-        }
-        if ![VERSION, REFUSAL].contains(&version) {
-            let text =
-                format!("it speaks version {version} of the servers' protocol, not {VERSION}");
-            return Err(io::Error::other(text));
-        }
-        let length = u32::from_le_bytes([a, b, c, d]) as usize;
-        if length > GREETING_MAX {
-            return Err(io::Error::other(format!("a handshake of {length} bytes")));
-        }
-        let mut received = vec![0; length];
-        stream.read_exact(&mut received).await?;
-        if version == REFUSAL {
-            return Err(refused(&shown(&String::from_utf8_lossy(&received), "")));
-        }
-        entry::decode(&received).map_err(io::Error::other)
+        send_greeting(stream, own).await?;
+        receive_greeting(stream).await
     };
     timeout(HANDSHAKE_TIMEOUT, exchange).await?
+}
+
+pub(super) async fn send_greeting<S: AsyncWrite + Unpin>(
+    stream: &mut S,
+    own: &Hello,
+) -> io::Result<()> {
+    let mut greeting = Vec::new();
+    entry::encode(own, &mut greeting);
+    stream.write_all(&preamble(VERSION, &greeting)).await?;
+    stream.flush().await
+}
+
+pub(super) async fn receive_greeting<S: AsyncRead + Unpin>(stream: &mut S) -> io::Result<Hello> {
+    let mut head = [0; 12];
+    stream.read_exact(&mut head).await?;
+    let [magic @ .., version, a, b, c, d] = head;
+    if magic != MAGIC {
+        return Err(io::Error::other("what answers there is no server of this kind"));
+    }
+    if ![VERSION, REFUSAL].contains(&version) {
+        let text = format!("it speaks version {version} of the servers' protocol, not {VERSION}");
+        return Err(io::Error::other(text));
+    }
+    let length = u32::from_le_bytes([a, b, c, d]) as usize;
+    if length > GREETING_MAX {
+        return Err(io::Error::other(format!("a handshake of {length} bytes")));
+    }
+    let mut received = vec![0; length];
+    stream.read_exact(&mut received).await?;
+    if version == REFUSAL {
+        return Err(refused(&shown(&String::from_utf8_lossy(&received), "")));
+    }
+    entry::decode(&received).map_err(io::Error::other)
 }
 
 #[cfg(test)]

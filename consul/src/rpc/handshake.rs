@@ -91,8 +91,6 @@ async fn connect_with(
 /// An accepted connection.
 pub(super) struct Incoming {
     pub(super) stream: Box<dyn Stream>,
-    /// Whether the peer's certificate allows it to act as a server.
-    pub(super) serves: io::Result<()>,
     pub(super) peer: Peer,
 }
 
@@ -116,10 +114,8 @@ pub(super) async fn accept(
         Some(incoming) if first == TLS_HANDSHAKE => {
             let acceptor = TlsAcceptor::from(Arc::clone(incoming));
             let stream = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
-            let serves = settings.prove_server(stream.get_ref().1.peer_certificates());
-            let serves = serves.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error));
             let peer = Peer::rpc_client(Some(stream.get_ref().1));
-            Ok(Incoming { stream: Box::new(stream), serves, peer })
+            Ok(Incoming { stream: Box::new(stream), peer })
         }
         Some(_) if settings.verifies() => {
             let why =
@@ -132,8 +128,6 @@ pub(super) async fn accept(
         None if first == TLS_HANDSHAKE => Err(refused(
             "it speaks TLS, and this server has no certificate: set cert_file and key_file here",
         )),
-        _ => {
-            Ok(Incoming { stream: Box::new(stream), serves: Ok(()), peer: Peer::rpc_client(None) })
-        }
+        _ => Ok(Incoming { stream: Box::new(stream), peer: Peer::rpc_client(None) }),
     }
 }

@@ -116,18 +116,12 @@ async fn serve_connection(
         return timeout(left, Box::pin(handler.sign(stream))).await?;
     }
     let (settings, own) = (handler.tls().settings(), handler.hello());
-    let (Incoming { stream, serves, peer }, other) =
+    let (Incoming { stream, peer }, other) =
         timeout(left, greet(&settings, &own, stream, first)).await??;
     // The servers of other datacenters call as clients do.
-    let is_client = if other.is_foreign(&own.datacenter) {
-        !peer.has_issued_certificate()
-    } else {
-        other.id == 0
-    };
-    let (peer, limit) = if is_client {
+    let (peer, limit) = if other.id == 0 || other.is_foreign(&own.datacenter) {
         (peer, CALL_BYTES_MAX.max(2 * handler.body_limit()))
     } else {
-        serves?;
         (peer.as_server(), frame::FRAME_MAX)
     };
     tokio::select! {
@@ -137,7 +131,7 @@ async fn serve_connection(
     }
 }
 
-/// Performs the TLS handshake, if any, and exchanges greetings.
+/// Performs the TLS handshake, if any, and exchanges greetings. A caller that greets as a server needs a server's certificate.
 async fn greet(
     settings: &tls::Settings,
     own: &Hello,
@@ -145,6 +139,25 @@ async fn greet(
     first: u8,
 ) -> io::Result<(Incoming, Hello)> {
     let mut caller = handshake::accept(settings, stream, first).await?;
-    let other = frame::greet(&mut caller.stream, own).await?;
+    if !settings.verifies() {
+        let other = frame::greet(&mut caller.stream, own).await?;
+        return Ok((caller, other));
+    }
+    // The caller's greeting is read first, so that it can be told why it is refused.
+    let other =
+        timeout(frame::HANDSHAKE_TIMEOUT, frame::receive_greeting(&mut caller.stream)).await??;
+    let is_foreign = other.is_foreign(&own.datacenter);
+    if (is_foreign || other.id != 0)
+        && let Err(error) = settings.prove_server(&caller.peer, is_foreign)
+    {
+        let error = io::Error::new(io::ErrorKind::InvalidData, error);
+        let why = tls::refusal(&error).unwrap_or_default();
+        let text = format!(
+            "it does not take this agent as a server, of which it says \"{why}\": put a server's certificate in cert_file here"
+        );
+        frame::refuse(&mut caller.stream, &text).await;
+        return Err(error);
+    }
+    frame::send_greeting(&mut caller.stream, own).await?;
     Ok((caller, other))
 }

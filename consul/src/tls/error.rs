@@ -67,7 +67,7 @@ pub(crate) enum FileError {
     #[error("{} is damaged: {}: copy it again", .0.display(), .1)]
     Damaged(PathBuf, pem::Error),
 
-    #[error("the certificate in {} {}: replace it", .0.display(), .1)]
+    #[error("the certificate in {} {}: replace it, or set this host's clock", .0.display(), .1)]
     Outdated(PathBuf, Validity),
     #[error("the certificate in {} cannot be used: {}", .0.display(), .1)]
     Unusable(PathBuf, rustls::Error),

@@ -17,6 +17,8 @@ pub(super) enum Usage {
     Own,
     /// The agent trusts it.
     Authority,
+    /// A CA that the agent does not trust, because it had expired when it was read.
+    Skipped,
 }
 
 #[derive(PartialEq, Eq, Debug)]
@@ -73,8 +75,13 @@ impl Certificates {
     pub(super) fn warnings(&self, now: UnixTime) -> impl Iterator<Item = String> {
         let now = now.as_secs();
         self.loaded.iter().filter(move |it| it.expires <= now + NOTICE).map(move |it| {
+            let remedy = if it.usage == Usage::Skipped {
+                "it is not trusted; remove it, or set this host's clock and reload"
+            } else {
+                "replace it and reload"
+            };
             format!(
-                "the {} {:?} in {} {} on {}: replace it and reload; see docs/consul/tls.md",
+                "the {} {:?} in {} {} on {}: {remedy}; see docs/consul/tls.md",
                 if it.usage == Usage::Own { "certificate" } else { "CA certificate" },
                 it.subject,
                 it.path.display(),

@@ -64,6 +64,9 @@ fn text(error: &Error) -> String {
         return "it shows no certificate: set cert_file and key_file there (on the TLS client)"
             .to_owned();
     }
+    if let Error::General(text) = error {
+        return text.clone();
+    }
     if let Error::PeerIncompatible(_) = error {
         return format!("{error}: see tls_min_version");
     }

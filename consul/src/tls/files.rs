@@ -19,6 +19,9 @@ use super::expiry::{Certificates, Usage};
 use super::explain::Validity;
 use super::{explain, provider};
 
+/// The agent's own certificate may begin so many seconds from now, because this host's clock may be behind the issuer's.
+const CLOCK_SKEW_MAX: u64 = 3_600;
+
 fn text(path: &Path) -> Result<String, FileError> {
     read_text(path).map_err(|(ReadError::Open(error) | ReadError::Read(error))| {
         FileError::Unreadable(path.to_owned(), error)
@@ -79,7 +82,8 @@ fn outdated(certificate: &CertificateDer<'static>) -> Option<Validity> {
     verified.err().as_ref().and_then(Validity::of)
 }
 
-/// Adds the CAs of a file, skipping expired ones that are not in use already.
+/// Adds the CAs of a file, skipping expired ones that are not in use already. One that is not valid yet is added: the file is not read
+/// again when its time has come, and a certificate that it signs has a start of its own.
 fn add(
     authorities: &mut RootCertStore,
     path: &Path,
@@ -87,9 +91,10 @@ fn add(
 ) -> Result<(), FileError> {
     let (mut last, before) = (None, authorities.len());
     for certificate in certificates(path)? {
-        if let Some(why) = outdated(&certificate)
+        if let Some(why @ Validity::Expired(_)) = outdated(&certificate)
             && !used.was_in_use(Usage::Authority, &certificate)
         {
+            used.add(Usage::Skipped, path, &certificate);
             last = Some(FileError::Outdated(path.to_owned(), why));
         } else if let Err(error) = authorities.add(certificate.clone()) {
             last = Some(FileError::Unusable(path.to_owned(), error));
@@ -162,8 +167,13 @@ pub(super) fn own(
     if let Some(why) = outdated(&chain[0])
         && !used.was_in_use(Usage::Own, &chain[0])
     {
-        let error = FileError::Outdated(certificate.into(), why);
-        problems.push(SettingError::File { setting, error });
+        let latest = UnixTime::now().as_secs() + CLOCK_SKEW_MAX;
+        if matches!(why, Validity::NotYetValid(start) if start.as_secs() <= latest) {
+            tracing::warn!(target: "agent", "{setting}: the certificate in {certificate} {why}: check this host's clock, since peers with the same time refuse it until then");
+        } else {
+            let error = FileError::Outdated(certificate.into(), why);
+            problems.push(SettingError::File { setting, error });
+        }
     }
     let verified = authorities.map(|known| verify(&chain, known));
     if let Some(Err(error @ (CertificateError::UnknownIssuer | CertificateError::BadSignature))) =

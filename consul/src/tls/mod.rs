@@ -9,6 +9,7 @@ mod issued;
 mod keys;
 mod peer;
 mod refusals;
+mod renewal;
 mod settings;
 mod verify;
 
@@ -29,6 +30,7 @@ pub(crate) use issued::Issued;
 pub(crate) use keys::{new_key, pkcs8};
 pub(crate) use peer::Peer;
 use refusals::Refusals;
+pub(crate) use renewal::SharedRenewal;
 use settings::Automatic;
 pub(crate) use settings::Settings;
 
@@ -66,7 +68,7 @@ fn provider_with(suites: &str) -> CryptoProvider {
 pub(crate) struct Tls {
     settings: watch::Sender<Arc<Settings>>,
     refusals: Arc<Refusals>,
-    refusing_server: watch::Sender<Option<SocketAddr>>,
+    renewal: Arc<SharedRenewal>,
 }
 
 impl Tls {
@@ -89,7 +91,7 @@ impl Tls {
         self.update(|old| old.with_certificate(issued))
     }
 
-    /// Returns to `cert_file`, if there is one: the servers may have switched `auto_encrypt` off.
+    /// Returns to `cert_file`, if there is one.
     pub(crate) fn present_file(&self) {
         self.settings.send_modify(|it| Arc::make_mut(it).present_file());
     }
@@ -98,7 +100,7 @@ impl Tls {
     pub(crate) fn trust_clients_of(&self, ca: Option<&str>) -> Result<(), TlsError> {
         let ca = ca.map(|it| CertificateDer::from_pem_slice(it.as_bytes())).transpose();
         let ca = ca.map_err(|_| issued::MALFORMED)?;
-        self.update(|old| old.with(Automatic { own: None, ca }))
+        self.update(|old| old.with(Automatic { ca, ..Automatic::default() }))
     }
 
     fn update(
@@ -111,10 +113,10 @@ impl Tls {
         result
     }
 
-    /// The settings for a connection to a server, which is first asked for a certificate if one is awaited.
+    /// The settings for a connection to a server. A client without a certificate waits a moment for one.
     pub(crate) async fn settings_to_dial(&self, server: SocketAddr) -> Arc<Settings> {
+        self.renewal.report(|it| it.on_dial(server));
         if self.settings().awaits_certificate {
-            self.refusing_server.send_replace(Some(server));
             let mut settings = self.settings.subscribe();
             let _ = tokio::time::timeout(
                 CERTIFICATE_WAIT,
@@ -125,23 +127,9 @@ impl Tls {
         self.settings()
     }
 
-    /// Notes a failed dial. A server that refuses a certificate may only hang up, so any that was reached counts.
-    pub(crate) fn on_failed_dial(&self, server: SocketAddr, error: &std::io::Error) {
-        use std::io::ErrorKind::{
-            ConnectionRefused, HostUnreachable, NetworkUnreachable, TimedOut,
-        };
-        if ![ConnectionRefused, HostUnreachable, NetworkUnreachable, TimedOut]
-            .contains(&error.kind())
-        {
-            self.refusing_server.send_replace(Some(server));
-        }
-    }
-
-    /// The last server that may need another certificate from this client.
-    pub(crate) fn watch_refusing_servers(&self) -> watch::Receiver<Option<SocketAddr>> {
-        let mut servers = self.refusing_server.subscribe();
-        servers.mark_changed();
-        servers
+    /// Decides when a client with `auto_encrypt` asks for a certificate. On other agents, nothing polls it.
+    pub(crate) fn renewal(&self) -> &SharedRenewal {
+        &self.renewal
     }
 
     /// Waits until a reload brings settings that would refuse the peer of a connection that began with `began`.

@@ -56,14 +56,6 @@ impl Peer {
         Self { foreign, ..Self::new(Role::RpcServer, connection) }
     }
 
-    /// Whether `auto_encrypt` has issued its certificate.
-    pub(crate) fn has_issued_certificate(&self) -> bool {
-        self.handshake
-            .iter()
-            .filter_map(|it| it.chain.first())
-            .any(|it| super::issued::refuse_as_server(it).is_err())
-    }
-
     /// The same client of the server port, once it has introduced itself as a server.
     pub(crate) fn as_server(&self) -> Self {
         Self { role: Role::RaftPeer, ..self.clone() }

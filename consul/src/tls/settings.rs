@@ -5,17 +5,19 @@ use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, verify_server_name};
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, Error, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{
+    CertificateError, ClientConfig, Error, RootCertStore, ServerConfig, SupportedProtocolVersion,
+};
 
 use super::client::{ClientOptions, TlsClient};
 use super::error::SettingError;
 use super::expiry::Certificates;
-use super::issued::{Issued, refuse_as_server};
+use super::issued::{Issued, refuse_as_server, without_clients_ca};
 use super::peer::{Handshake, Peer, Role};
 use super::verify::ServerVerifier;
 use super::{TlsError, files, provider, provider_with};
@@ -35,9 +37,14 @@ pub(crate) struct Settings {
     https_clients: ClientPolicy,
     /// Checks the certificates of the servers that this agent calls.
     servers: Option<Arc<ServerVerifier>>,
-    /// The name that the certificates of this datacenter's servers must have, and its domain.
+    /// Checks those of the servers that call this agent. Unlike `rpc_clients`, it never trusts the CA of `auto_encrypt`.
+    calling_servers: Option<Arc<dyn ClientCertVerifier>>,
+    /// The name that the certificates of this datacenter's servers must have, and its parts.
     server: Option<ServerName<'static>>,
+    datacenter: String,
     domain: String,
+    /// Whether the configuration asks for that name. Otherwise a client with `auto_encrypt` follows its servers.
+    is_name_configured: bool,
     /// The TLS clients of checks and watches, with and without verification.
     client: Arc<TlsClient>,
     insecure_client: Arc<TlsClient>,
@@ -56,7 +63,7 @@ pub(crate) struct Settings {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Automatic {
     /// On a client.
-    pub(super) own: Option<CertifiedKey>,
+    pub(super) issued: Option<Issued>,
     /// On a server. It is trusted only for clients of the server port.
     pub(super) ca: Option<CertificateDer<'static>>,
 }
@@ -163,6 +170,8 @@ impl Settings {
         let anonymous = own.clone().filter(|_| config.server).map(|own| anyone.serve(own));
         let incoming = own.clone().filter(|_| config.server).map(|own| rpc_clients.serve(own));
         let dials_with_tls = server.is_some() || rpc.verify_outgoing.is_some();
+        let authorities = authorities.map(without_clients_ca);
+        let calling_servers = authorities.clone().filter(|it| config.server && !it.is_empty());
         let servers = authorities.filter(|_| dials_with_tls);
         let servers = servers.map(|known| Arc::new(ServerVerifier::new(known, server.clone())));
         let outgoing = servers.clone().map(|check| {
@@ -184,7 +193,10 @@ impl Settings {
             rpc_clients,
             https_clients,
             servers,
+            calling_servers: calling_servers.map(client_verifier).transpose()?,
+            is_name_configured: server.is_some(),
             server,
+            datacenter: config.datacenter.clone(),
             domain: config.dns.domain.clone(),
             client: TlsClient::new(client(config, &rpc, false)).into(),
             insecure_client: TlsClient::new(client(config, &rpc, true)).into(),
@@ -195,8 +207,15 @@ impl Settings {
     /// The same with this part of `auto_encrypt`. As in Consul, its certificate wins over `cert_file` for RPC, but not for HTTPS.
     pub(super) fn with(&self, automatic: Automatic) -> Result<Self, TlsError> {
         let mut next = self.clone();
-        if let Some(own) = &automatic.own {
+        if let Some(Issued { own, verifies_server_name, .. }) = &automatic.issued {
             next.awaits_certificate = false;
+            if !self.is_name_configured {
+                let server = (*verifies_server_name == Some(true))
+                    .then(|| name(&self.datacenter, &self.domain));
+                next.server = server.transpose().map_err(|it| TlsError::Settings(vec![it]))?;
+                next.servers =
+                    self.servers.as_ref().map(|it| it.for_name(next.server.clone()).into());
+            }
             if let Some(outgoing) = &mut next.outgoing {
                 Arc::make_mut(outgoing).client_auth_cert_resolver =
                     Arc::new(SingleCertAndKey::from(own.clone()));
@@ -225,12 +244,27 @@ impl Settings {
     }
 
     pub(crate) const fn has_issued_certificate(&self) -> bool {
-        self.automatic.own.is_some()
+        self.automatic.issued.is_some()
+    }
+
+    /// The seconds until the certificate of `auto_encrypt` expires; 0 without one.
+    pub(crate) fn issued_seconds_left(&self, now: UnixTime) -> u64 {
+        let expiry = self.automatic.issued.as_ref().map_or(0, |it| it.valid.end.as_secs());
+        expiry.saturating_sub(now.as_secs())
     }
 
     /// The same for a client that has got this certificate.
     pub(crate) fn with_certificate(&self, issued: &Issued) -> Result<Self, TlsError> {
-        self.with(Automatic { own: Some(issued.own.clone()), ca: None })
+        // A server that does not tell its setting must not switch the check off during a rolling upgrade.
+        let before = self.automatic.issued.as_ref().and_then(|it| it.verifies_server_name);
+        let verifies_server_name = issued.verifies_server_name.or(before);
+        let issued = Some(Issued { verifies_server_name, ..issued.clone() });
+        self.with(Automatic { issued, ca: None })
+    }
+
+    /// Whether `verify_server_hostname` is in force.
+    pub(crate) const fn verifies_server_name(&self) -> bool {
+        self.server.is_some()
     }
 
     /// Whether clients of the server port must present a certificate.
@@ -245,7 +279,7 @@ impl Settings {
     ) -> Result<Option<Arc<ServerVerifier>>, SettingError> {
         match (&self.servers, foreign.filter(|_| self.server.is_some())) {
             (Some(own), Some(datacenter)) => {
-                Ok(Some(Arc::new(own.for_name(name(datacenter, &self.domain)?))))
+                Ok(Some(Arc::new(own.for_name(Some(name(datacenter, &self.domain)?)))))
             }
             (own, _) => Ok(own.clone()),
         }
@@ -281,7 +315,7 @@ impl Settings {
         match peer.role {
             Role::HttpsClient => self.https.is_some() && self.https_clients.are_met_by(handshake),
             Role::RpcClient => may_call(),
-            Role::RaftPeer => may_call() && self.prove_server(Some(&handshake.chain)).is_ok(),
+            Role::RaftPeer => may_call() && self.prove_server(peer, false).is_ok(),
             Role::RpcServer => self.verifier_for(peer.foreign.as_deref()).is_ok_and(|check| {
                 let Some(check) = check else { return true };
                 // Servers are called by address, so the check ignores the name that is passed.
@@ -300,14 +334,21 @@ impl Settings {
         if skip_verify { &self.insecure_client } else { &self.client }
     }
 
-    /// Checks that a peer with this chain may act as a server.
+    /// Checks that a caller may act as a server. One of another datacenter has only a client's rights, so it needs no server's name.
     ///
     /// # Errors
-    /// The server name is required, and the certificate lacks it; or `auto_encrypt` has issued the certificate.
-    pub(crate) fn prove_server(&self, shown: Option<&[CertificateDer<'_>]>) -> Result<(), Error> {
-        shown.and_then(<[_]>::first).map(refuse_as_server).transpose()?;
-        let Some(name) = self.server.as_ref().filter(|_| self.verifies()) else { return Ok(()) };
-        let first = shown.and_then(<[_]>::first).ok_or(Error::NoCertificatesPresented)?;
+    /// Its certificate is not from a CA in `ca_file`, is from `auto_encrypt`, or lacks the name that is required.
+    pub(crate) fn prove_server(&self, peer: &Peer, is_foreign: bool) -> Result<(), Error> {
+        if !self.verifies() {
+            return Ok(());
+        }
+        let handshake = peer.handshake.as_ref().ok_or(Error::NoCertificatesPresented)?;
+        let (first, others) =
+            handshake.chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+        refuse_as_server(first)?;
+        let verifier = self.calling_servers.as_ref().ok_or(CertificateError::UnknownIssuer)?;
+        verifier.verify_client_cert(first, others, handshake.at)?;
+        let Some(name) = self.server.as_ref().filter(|_| !is_foreign) else { return Ok(()) };
         verify_server_name(&ParsedCertificate::try_from(first)?, name)
     }
 }

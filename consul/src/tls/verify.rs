@@ -38,8 +38,8 @@ impl ServerVerifier {
     }
 
     /// The same CAs for another name.
-    pub(super) fn for_name(&self, name: ServerName<'static>) -> Self {
-        Self::new(self.authorities.clone(), Some(name))
+    pub(super) fn for_name(&self, name: Option<ServerName<'static>>) -> Self {
+        Self::new(self.authorities.clone(), name)
     }
 }
 

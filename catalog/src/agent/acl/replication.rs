@@ -140,6 +140,7 @@ impl Agent {
             max_stale: None,
             cached: false,
             has_default_wait: false,
+            as_pem: false,
         };
         let mut request = api::Request::new(Operation::Read(read));
         (request.datacenter, request.is_for_primary) = (primary.to_owned(), true);

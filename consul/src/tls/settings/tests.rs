@@ -3,10 +3,9 @@
 use std::fs;
 use std::path::Path;
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use rustls::pki_types::UnixTime;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -149,4 +148,78 @@ fn a_ca_rotation_after_the_expiry_keeps_connections_until_its_last_step() {
         assert_eq!(admitted(&running, &peer(in_2017)), [trusted.len() == 2; 4]);
         assert_eq!(admitted(&running, &peer(UnixTime::now())), [false; 4]);
     }
+}
+
+#[test]
+fn the_clients_ca_makes_no_server_even_if_it_is_in_ca_file() {
+    let (ours, clients) = (authority("ours"), authority("auto_encrypt CA 1"));
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let intermediate = CertifiedIssuer::signed_by(params, KeyPair::generate().unwrap(), &clients);
+    let intermediate = intermediate.unwrap();
+    let mut indirect = handshake(&intermediate, SERVER, true);
+    indirect.as_mut().unwrap().chain.push(intermediate.der().clone());
+    for trusted in [&[&ours][..], &[&ours, &clients]] {
+        let automatic = Automatic { issued: None, ca: Some(clients.der().clone()) };
+        let settings = settings(trusted, mutual()).with(automatic).unwrap();
+        assert_eq!(admitted(&settings, &handshake(&ours, SERVER, true)), [true; 4]);
+        for handshake in [handshake(&clients, SERVER, true), indirect.clone()] {
+            assert_eq!(admitted(&settings, &handshake), [trusted.len() == 2, true, false, false]);
+            let foreign = Peer { role: Role::RpcClient, handshake, foreign: None };
+            assert!(settings.prove_server(&foreign, true).is_err());
+        }
+    }
+}
+
+#[test]
+fn a_client_takes_over_the_hostname_check_and_keeps_it_over_a_reload_and_under_an_older_server() {
+    let ours = authority("ours");
+    let (certificate, key) = issue(&ours, "localhost");
+    let impostor = Peer {
+        role: Role::RpcServer,
+        handshake: handshake(&ours, "client.dc1.consul", true),
+        foreign: None,
+    };
+    for is_configured in [false, true] {
+        let config = json!({"verify_outgoing": true, "verify_server_hostname": is_configured});
+        let tls = Tls::new(settings(&[&ours], config.clone()));
+        for (told, is_checked) in
+            [(None, false), (Some(true), true), (None, true), (Some(false), false)]
+        {
+            tls.present(&Issued::new(&certificate.pem(), &key, told).unwrap()).unwrap();
+            assert_eq!(tls.settings().admits(&impostor), !(is_checked || is_configured));
+            tls.replace(&settings(&[&ours], config.clone())).unwrap();
+            assert_eq!(tls.settings().admits(&impostor), !(is_checked || is_configured));
+        }
+    }
+}
+
+#[test]
+fn a_slow_clock_drops_neither_a_new_ca_nor_a_new_certificate() {
+    let starting_in = |minutes: u64| {
+        let mut params = CertificateParams::new([SERVER.to_owned()]).unwrap();
+        params.not_before = (SystemTime::now() + Duration::from_secs(60 * minutes)).into();
+        params
+    };
+    let mut params = starting_in(10);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let new = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let load = |minutes| {
+        let key = KeyPair::generate().unwrap();
+        let own = (starting_in(minutes).signed_by(&key, &new).unwrap(), key);
+        reload(&Settings::default(), &[&authority("old"), &new], &own, mutual())
+    };
+    assert_eq!(admitted(&load(10).unwrap(), &handshake(&new, SERVER, true)), [true; 4]);
+    assert!(load(120).unwrap_err().to_string().contains("set this host's clock"));
+}
+
+#[test]
+fn an_expired_ca_is_skipped_with_a_warning() {
+    let mut params = CertificateParams::default();
+    params.not_after = rcgen::date_time_ymd(2020, 1, 1);
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let old = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let settings = settings(&[&authority("new"), &old], mutual());
+    assert_eq!(admitted(&settings, &handshake(&old, SERVER, true)), [false; 4]);
+    assert!(settings.certificates.warnings(UnixTime::now()).any(|it| it.contains("not trusted")));
 }

@@ -9,10 +9,11 @@ use rcgen::{CertificateParams, KeyPair, SanType};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
-use serde_json::json;
+use serde_json::{Value, json};
 use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::acl::{self, NONE, ROOT, Token, ok};
+use super::tls::fails_because;
 use super::upgrade::{PREVIOUS, make_leader, old_cluster, restart};
 use crate::support::agent::{Agent, program};
 use crate::support::authority::{Authority, SERVER};
@@ -32,8 +33,10 @@ fn secured(servers: usize, clients: usize) -> Cluster {
             config["acl"]["tokens"]["default"] = json!(ROOT);
         } else {
             (config["cert_file"], config["key_file"]) = (json!(""), json!(""));
+            let hosts = ["a.example", "bücher.example", SERVER];
             config["auto_encrypt"] =
-                json!({"tls": true, "dns_san": ["a.example"], "ip_san": ["192.0.2.7"]});
+                json!({"tls": true, "dns_san": hosts, "ip_san": ["192.0.2.7"]});
+            config["performance"]["rpc_hold_timeout"] = json!("2s");
             config["ports"]["https"] = json!(8501);
         }
     }
@@ -103,9 +106,12 @@ fn call(server: &Agent, method: &str, token: &str, csr: &str) -> String {
 fn a_client_waits_for_its_server_and_token_and_follows_a_new_ca() {
     let mut cluster = secured(1, 1);
     cluster.agents[1].config["acl"]["tokens"] = json!({});
+    cluster.agents[0].config["verify_server_hostname"] = json!(true);
     cluster.agents[1].start();
     cluster.agents[0].start().ready();
-    logs(&cluster.agents[1], "set acl.tokens.agent to a token with node:write");
+    let remedy = "set acl.tokens.agent to a token with node:write";
+    logs(&cluster.agents[1], remedy);
+    fails_because(&cluster.agents[1], remedy);
     cluster.agents[1].config["acl"]["tokens"] = json!({"agent": ROOT});
     let [server, client] = &cluster.agents[..] else { unreachable!() };
     client.save();
@@ -115,6 +121,16 @@ fn a_client_waits_for_its_server_and_token_and_follows_a_new_ca() {
         assert_eq!(agent.put("/v1/agent/reload", &NONE).status, 200);
     }
     let first = root(client);
+    let pem = client.send("GET", "/v1/connect/ca/roots?pem=true", &NONE);
+    assert_eq!(pem.text().trim(), first.trim());
+    assert_eq!(client.send("GET", "/v1/connect/ca/roots?pem=x", &NONE).status, 400);
+    assert_eq!(client.get("/v1/connect/ca/roots?pem=0")["Roots"][0]["PrivateKeyBits"], 256);
+    let gauges = client.get("/v1/agent/metrics")["Gauges"].clone();
+    let is_expiry = |it: &&Value| it["Name"].to_string().contains("tls.auto_encrypt.expiry");
+    let left = gauges.as_array().unwrap().iter().find(is_expiry).unwrap()["Value"].as_f64();
+    assert!((71.0..72.0).contains(&(left.unwrap() / 3_600.0)), "{left:?}");
+    logs(client, "takes over verify_server_hostname");
+    logs(client, "dns_san: \"server.dc1.consul\" is skipped");
     let names = ["localhost", "::1", "a.example", "192.0.2.7", "b.example"];
     assert_eq!(names.map(|it| serves_https(client, &first, it)), [true, true, true, true, false]);
 
@@ -124,6 +140,26 @@ fn a_client_waits_for_its_server_and_token_and_follows_a_new_ca() {
     let second = root(server);
     wait_for("a new certificate", || serves_https(client, &second, "localhost").then_some(()));
     assert!(first != second && !server.log().contains("PRIVATE"));
+    ["created the CA", "was deleted"].into_iter().for_each(|text| logs(server, text));
+}
+
+#[test]
+fn the_remedy_for_a_refused_token_that_was_saved_names_its_file_and_works() {
+    let mut cluster = secured(1, 1);
+    cluster.agents[1].config["acl"]["enable_token_persistence"] = json!(true);
+    cluster.start();
+    let client = &cluster.agents[1];
+    logs(client, "agent running");
+    writes(client);
+    assert_eq!(client.put("/v1/agent/token/agent", &json!({"Token": "deleted"})).status, 200);
+    cluster.kill(&[1]);
+    cluster.start();
+    let client = &cluster.agents[1];
+    let error = fails_because(client, "acl-tokens.json");
+    let path = error.split(' ').find(|it| it.contains("acl-tokens.json")).unwrap();
+    fs::write(path.trim_end_matches(','), "{}").unwrap();
+    client.signal(nix::sys::signal::Signal::SIGHUP);
+    writes(client);
 }
 
 #[test]

@@ -23,6 +23,16 @@ fn reload(agent: &Agent) {
     assert_eq!(run(agent, &["reload"]).trim(), "Configuration reload triggered");
 }
 
+/// Waits until a write fails for want of a leader, with this in its cause. Returns the error.
+pub(super) fn fails_because(agent: &Agent, cause: &str) -> String {
+    wait_for(cause, || {
+        // The agent may still be starting.
+        TcpStream::connect((agent.ip, 8500)).ok()?;
+        let error = agent.put("/v1/kv/a", &json!(1)).text();
+        (error.starts_with("No cluster leader: ") && error.contains(cause)).then_some(error)
+    })
+}
+
 /// Sends bytes to port 8300, and reads until the connection closes.
 fn answer(ip: Ipv4Addr, said: &[u8]) -> String {
     let mut stream = TcpStream::connect((ip, 8300)).expect("a connection");
@@ -58,6 +68,7 @@ fn only_a_server_certificate_admits_a_server_and_both_logs_say_why() {
     }
 
     other.certify(&mut cluster.agents[3], SERVER);
+    cluster.agents[3].config["performance"]["rpc_hold_timeout"] = json!("200ms");
     cluster.agents[3].start();
     let stranger = &cluster.agents[3];
     let is_told = |why_there: &str, why_here: &str| {
@@ -74,10 +85,12 @@ fn only_a_server_certificate_admits_a_server_and_both_logs_say_why() {
         assert_eq!(stranger.get("/v1/status/leader"), "", "it follows nobody");
     };
     is_told("its certificate is of none of the CAs", "its certificate is of none of the CAs");
+    fails_because(stranger, "its certificate is of none of the CAs");
     // A client certificate does not authenticate a server.
     ours.issue(stranger.dir.path(), &["client.dc1.consul"], 2100);
     reload(stranger);
     is_told("may be for another name", "is not for server.dc1.consul but for client.dc1.consul");
+    fails_because(stranger, "put a server's certificate in cert_file");
 
     ours.issue(stranger.dir.path(), &[SERVER], 2100);
     reload(stranger);
@@ -135,7 +148,24 @@ fn a_reload_that_drops_a_ca_closes_its_rpc_connections_in_both_directions() {
         std::fs::write(file(agent), own_ca).expect("a file");
         reload(agent);
         assert!(!write(&cluster.agents[1], "distrusted"), "{} kept the connection", agent.name());
+        fails_because(&cluster.agents[1], "unknown certificate authority");
         std::fs::write(file(agent), own.concat()).expect("a file");
         reload(agent);
+    }
+}
+
+#[test]
+fn all_agents_learn_that_tls_on_one_side_prevents_an_election() {
+    let (ours, mut cluster) = (Authority::new("ours"), Cluster::prepared(2, 1));
+    cluster.set_retry_join(2);
+    // Only the first server uses TLS, and only to dial. So the dials of the other agents succeed.
+    ours.certify(&mut cluster.agents[0], SERVER);
+    ask_for(&mut cluster.agents[0], &["verify_outgoing"]);
+    for agent in &mut cluster.agents {
+        agent.config["performance"]["rpc_hold_timeout"] = json!("200ms");
+    }
+    cluster.start();
+    for agent in &cluster.agents {
+        fails_because(agent, "it hangs up when it is called by TLS");
     }
 }

@@ -199,6 +199,7 @@ fn format_8_opens_completely() {
         }
         let roots = agent.get("/v1/connect/ca/roots");
         assert_eq!(roots["ActiveRootID"], "4e6938a7-dd84-4c6d-a1cd-544b90d3e7ff");
+        assert_eq!(roots["Roots"][0]["PrivateKeyBits"], 384);
     });
 }
 

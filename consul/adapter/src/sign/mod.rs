@@ -1,5 +1,8 @@
 //! `AutoEncrypt.Sign`, the one call of a client without a certificate. Uwasa's servers take it in Consul's form.
 
+mod fuzz;
+pub mod x509;
+
 use bytes::Bytes;
 use rmpv::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -10,6 +13,7 @@ use crate::answer::Answer;
 use crate::connection::Transport;
 use crate::error::Error;
 use crate::wire::{self, Scanner};
+pub use fuzz::fuzz_request;
 
 /// Precedes a TLS handshake without a client certificate.
 pub const FIRST_BYTE: u8 = 7;
@@ -33,6 +37,8 @@ pub struct Signed {
     pub chain: String,
     /// The id of the CA.
     pub root: String,
+    /// The server's `verify_server_hostname`, which the client takes over. `None`: the server does not say, as one of 0.1.5.
+    pub verifies_server_name: Option<bool>,
 }
 
 /// Makes the call.
@@ -44,10 +50,7 @@ pub async fn call(
     datacenter: &str,
     request: &Request,
 ) -> Result<Signed, Error> {
-    let (token, csr) = (request.token.expose().into(), (*request.csr).into());
-    let arguments = map([("Datacenter", datacenter.into()), ("Token", token), ("CSR", csr)]);
-    write(transport, &map([("Seq", 1.into()), ("ServiceMethod", METHOD.into())]), &arguments)
-        .await?;
+    send(transport, datacenter, request).await?;
     let (header, result) = read(transport, REPLY_BYTES_MAX).await?;
     let (error, mut signed) = (header.text("Error")?, Signed::default());
     if !error.is_empty() {
@@ -55,7 +58,19 @@ pub async fn call(
     }
     result.each("IssuedCert", &mut |it| signed.chain = it.text("CertPEM"))?;
     result.each("ConnectCARoots", &mut |it| signed.root = it.text("ActiveRootID"))?;
+    signed.verifies_server_name =
+        result.field("VerifyServerHostname").ok().and_then(|it| it.as_bool());
     Ok(signed)
+}
+
+async fn send(
+    transport: &mut dyn Transport,
+    datacenter: &str,
+    request: &Request,
+) -> std::io::Result<()> {
+    let (token, csr) = (request.token.expose().into(), (*request.csr).into());
+    let arguments = map([("Datacenter", datacenter.into()), ("Token", token), ("CSR", csr)]);
+    write(transport, &map([("Seq", 1.into()), ("ServiceMethod", METHOD.into())]), &arguments).await
 }
 
 /// Reads the call and its sequence number.
@@ -82,10 +97,11 @@ pub async fn reply(
 ) -> std::io::Result<()> {
     let error = result.err().unwrap_or_default().into();
     let header = map([("Seq", number.into()), ("ServiceMethod", METHOD.into()), ("Error", error)]);
-    let fields = result.into_iter().flat_map(|Signed { chain, root }| {
+    let fields = result.into_iter().flat_map(|Signed { chain, root, verifies_server_name }| {
         [
             ("IssuedCert", map([("CertPEM", (**chain).into())])),
             ("ConnectCARoots", map([("ActiveRootID", (**root).into())])),
+            ("VerifyServerHostname", verifies_server_name.map_or(Value::Nil, Value::from)),
         ]
     });
     let body = map(fields);

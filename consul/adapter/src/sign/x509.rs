@@ -4,20 +4,28 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DnType, Error,
-    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKey, SanType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
+    PublicKey, SanType,
 };
-use uwasa_catalog::auto_encrypt::{LIFETIME, Names};
+use uuid::Uuid;
+use uwasa_catalog::auto_encrypt::{CA_NAME_PREFIX, LIFETIME, Names};
 use uwasa_catalog::entry::Ca;
-
-use crate::rng;
 
 /// A certificate is backdated by this, for servers whose clocks are behind.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
+/// The default of `rcgen` is P-384, which some TLS clients, such as Envoy, do not offer.
+fn new_key() -> Result<KeyPair, Error> {
+    KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+}
+
 /// A CA that does not expire, so that no cluster stops on a date.
-pub(super) fn new_ca() -> Result<Ca, Error> {
-    let (id, key, mut params) = (rng::id(), KeyPair::generate()?, CertificateParams::default());
-    params.distinguished_name.push(DnType::CommonName, format!("auto_encrypt CA {id}"));
+///
+/// # Errors
+/// The system's RNG fails.
+pub fn new_ca(id: Uuid) -> Result<Ca, Error> {
+    let (key, mut params) = (new_key()?, CertificateParams::default());
+    params.distinguished_name.push(DnType::CommonName, format!("{CA_NAME_PREFIX}{id}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok(Ca { id, certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem().into() })
@@ -34,15 +42,20 @@ fn named(names: Names) -> Result<CertificateParams, Error> {
 }
 
 /// A new P-256 key and its CSR.
-pub(super) fn new_request(names: Names) -> Result<(KeyPair, String), Error> {
-    let key = KeyPair::generate()?;
+///
+/// # Errors
+/// A name is not ASCII, or the system's RNG fails.
+pub fn new_request(names: Names) -> Result<(KeyPair, String), Error> {
+    let key = new_key()?;
     let csr = named(names)?.serialize_request(&key)?.pem()?;
     Ok((key, csr))
 }
 
 /// Verifies a CSR. Its subject, key usages and constraints are dropped.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other kind of name is certified")]
-pub(super) fn read_request(csr: &str) -> Result<(PublicKey, Names), Error> {
+///
+/// # Errors
+/// It is malformed, its signature is wrong, or it has a kind of name that is not certified.
+pub fn read_request(csr: &str) -> Result<(PublicKey, Names), Error> {
     let (request, mut names) = (CertificateSigningRequestParams::from_pem(csr)?, Names::default());
     for name in request.params.subject_alt_names {
         match name {
@@ -55,11 +68,21 @@ pub(super) fn read_request(csr: &str) -> Result<(PublicKey, Names), Error> {
     Ok((request.public_key, names))
 }
 
-pub(super) fn sign(ca: &Ca, key: &PublicKey, names: Names) -> Result<String, Error> {
+/// Issues a client's certificate, in PEM.
+///
+/// # Errors
+/// The stored CA cannot be used.
+pub fn sign(
+    ca: &Ca,
+    key: &PublicKey,
+    names: Names,
+    serial: [u8; 16],
+    now: SystemTime,
+) -> Result<String, Error> {
     let issuer = Issuer::from_ca_cert_pem(&ca.certificate, KeyPair::from_pem(ca.key.expose())?)?;
-    let (mut params, from) = (named(names)?, SystemTime::now() - CLOCK_SKEW);
+    let (mut params, from) = (named(names)?, now - CLOCK_SKEW);
     (params.not_before, params.not_after) = (from.into(), (from + LIFETIME).into());
-    params.serial_number = Some(rng::bytes::<16>().to_vec().into());
+    params.serial_number = Some(serial.to_vec().into());
     params.is_ca = IsCa::ExplicitNoCa;
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -74,6 +97,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn keys_are_of_p256_which_every_tls_client_offers() {
+        let (client, _) = new_request(Names::default()).expect("valid");
+        let ca = KeyPair::from_pem(new_ca(Uuid::nil()).expect("valid").key.expose());
+        for key in [client, ca.expect("valid")] {
+            assert_eq!(key.algorithm(), &PKCS_ECDSA_P256_SHA256);
+        }
+    }
+
+    #[test]
     fn a_csr_chooses_neither_subject_nor_usage() {
         let mut params = CertificateParams::new(["a".to_owned()]).expect("valid");
         params.distinguished_name.push(DnType::CommonName, "server.dc1.consul");
@@ -83,11 +115,10 @@ mod tests {
             .expect("valid")
             .pem()
             .expect("valid");
-        let ((key, names), ca) = (read_request(&csr).expect("valid"), new_ca().expect("valid"));
-        let (_, pem) =
-            x509_parser::pem::parse_x509_pem(sign(&ca, &key, names).expect("valid").as_bytes())
-                .map(|it| ((), it.1))
-                .expect("valid");
+        let ((key, names), ca) =
+            (read_request(&csr).expect("valid"), new_ca(Uuid::nil()).expect("valid"));
+        let chain = sign(&ca, &key, names, [1; 16], SystemTime::now()).expect("valid");
+        let (_, pem) = x509_parser::pem::parse_x509_pem(chain.as_bytes()).expect("valid");
         let signed = pem.parse_x509().expect("valid");
         assert_eq!(signed.subject().to_string(), "CN=auto_encrypt client");
         assert!(
