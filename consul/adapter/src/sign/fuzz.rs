@@ -57,9 +57,9 @@ fn encoded(csr: String) -> Option<Vec<u8>> {
 
 /// Each edit is a position of two bytes and the new byte.
 fn edited(mut bytes: Vec<u8>, edits: &[u8]) -> Vec<u8> {
-    for edit in edits.chunks_exact(3) {
-        let at = usize::from(u16::from_le_bytes([edit[0], edit[1]])) % bytes.len();
-        bytes[at] = edit[2];
+    for &[low, high, byte] in edits.as_chunks::<3>().0 {
+        let at = usize::from(u16::from_le_bytes([low, high])) % bytes.len();
+        bytes[at] = byte;
     }
     bytes
 }
