@@ -103,7 +103,8 @@ impl Agent {
         } else if let Some(name) = self.discovery.successor_of(self.hello.cluster) {
             ClusterError::ServerWaits(NotReady::Succeeded(name.clone()).to_string())
         } else if self.knows_servers() {
-            self.waiting_servers().next().map_or(ClusterError::NoLeader, ClusterError::ServerWaits)
+            let obstacle = || self.obstacles.explain(&self.links, self.is_server(), self.now);
+            self.waiting_servers().next().map_or_else(obstacle, ClusterError::ServerWaits)
         } else {
             ClusterError::NoServer
         }
