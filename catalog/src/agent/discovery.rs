@@ -64,9 +64,10 @@ impl Discovery {
         self.living().filter(|(name, _)| self.chooser.admits(name))
     }
 
-    /// A server whose cluster was moved, recovered or copied from this one. It counts until it leaves gossip, also while it is down.
-    pub(super) fn successor_of(&self, cluster: Option<ClusterId>) -> Option<&String> {
-        self.successors.iter().find(|(_, from)| Some(**from) == cluster).map(|(name, _)| name)
+    /// The servers whose cluster was moved, recovered or copied from this one. Each counts until it leaves gossip, also while it is down.
+    pub(super) fn successors_of(&self, cluster: Option<ClusterId>) -> Option<String> {
+        let found = self.successors.iter().filter(|(_, from)| Some(**from) == cluster);
+        Some(Vec::from_iter(found.map(|(name, _)| &**name)).join(", ")).filter(|it| !it.is_empty())
     }
 
     fn living(&self) -> impl Iterator<Item = (&String, SocketAddr)> {
@@ -80,7 +81,15 @@ impl Agent {
     pub(super) fn knows_servers(&self) -> bool {
         self.is_server()
             || self.discovery.living().next().is_some()
+            || self.discovery.chooser.doubt().is_some()
             || self.links.all_open().next().is_some()
+    }
+
+    /// Whether the failure of this dial is no reason to ask for another certificate.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_dispensable(&self, link: LinkId) -> bool {
+        self.discovery.chooser.is_dispensable(link)
     }
 
     /// Whether a server knows its leader and is connected to all voters, or a client is connected to a responsive server.

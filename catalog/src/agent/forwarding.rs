@@ -100,8 +100,8 @@ impl Agent {
     pub(super) fn unavailable(&self) -> ClusterError {
         if let Some(doubt) = self.discovery.chooser.doubt() {
             ClusterError::ServerWaits(doubt)
-        } else if let Some(name) = self.discovery.successor_of(self.hello.cluster) {
-            ClusterError::ServerWaits(NotReady::Succeeded(name.clone()).to_string())
+        } else if let Some(names) = self.discovery.successors_of(self.hello.cluster) {
+            ClusterError::ServerWaits(NotReady::Succeeded(names).to_string())
         } else if self.knows_servers() {
             let obstacle = || self.obstacles.explain(&self.links, self.is_server(), self.now);
             self.waiting_servers().next().map_or_else(obstacle, ClusterError::ServerWaits)

@@ -34,7 +34,9 @@ impl Cluster {
 pub(super) struct KnownServers {
     /// On a client: the cluster that has its data.
     pub(super) own: Option<Cluster>,
-    /// On a client: the clusters that it has left, and those from which its own has come.
+    /// On a client: the clusters from which its own was moved, recovered or copied.
+    pub(super) predecessors: BTreeSet<ClusterId>,
+    /// On a client: the other clusters that it has left.
     pub(super) left: BTreeSet<ClusterId>,
     /// On a client: the other clusters that have run beside its own.
     pub(super) rivals: BTreeSet<ClusterId>,
@@ -60,6 +62,7 @@ impl KnownServers {
         let consul = (value["consul"] == true).then_some(Cluster::Consul);
         Self {
             own: consul.or(value["cluster"].as_u64().map(Cluster::Uwasa)),
+            predecessors: ids("predecessors"),
             left: ids("left"),
             rivals: ids("rivals"),
             addresses: addresses.collect_tree(),
@@ -73,8 +76,10 @@ impl KnownServers {
         if self.own == Some(Cluster::Consul) {
             value["consul"] = true.into();
         }
-        if !self.left.is_empty() {
-            value["left"] = json!(self.left);
+        for (key, ids) in [("left", &self.left), ("predecessors", &self.predecessors)] {
+            if !ids.is_empty() {
+                value[key] = json!(ids);
+            }
         }
         value.to_string()
     }
@@ -84,7 +89,9 @@ impl KnownServers {
         match cluster {
             _ if self.own == Some(cluster) => false,
             Cluster::Consul => self.own.is_none(),
-            Cluster::Uwasa(id) => !self.left.contains(&id) && !self.rivals.contains(&id),
+            Cluster::Uwasa(id) => {
+                [&self.predecessors, &self.left, &self.rivals].iter().all(|it| !it.contains(&id))
+            }
         }
     }
 }
@@ -137,11 +144,11 @@ mod tests {
 
     #[test]
     fn the_format_with_left_clusters_opens() {
-        let file = r#"{"addresses":{"s1":"192.0.2.1:8300"},"cluster":9,"left":[7,8],"rivals":[3]}"#;
+        let file = r#"{"addresses":{"s1":"192.0.2.1:8300"},"cluster":9,"left":[7],"predecessors":[8],"rivals":[3]}"#;
         let known = KnownServers::decode(file.as_bytes());
         assert_eq!(
-            [3, 7, 9, 10].map(|it| known.is_new(Cluster::Uwasa(it))),
-            [false, false, false, true]
+            [3, 7, 8, 9, 10].map(|it| known.is_new(Cluster::Uwasa(it))),
+            [false, false, false, false, true]
         );
         assert_eq!(known.encode().parse::<Value>().ok(), file.parse().ok());
     }

@@ -58,14 +58,14 @@ impl Agent {
         let is_up =
             |id, peer: &Peer| self.links.to(id).is_some() && self.discovery.is_alive(&peer.name);
         let runs_consul = |it: &Member| it.consul.is_some() && it.status == MemberStatus::Alive;
-        let successor = self.discovery.successor_of(self.hello.cluster);
-        let verdict = match (&self.settings.server, successor) {
+        let successors = self.discovery.successors_of(self.hello.cluster);
+        let verdict = match (&self.settings.server, successors) {
             (None, _) => Err(NotReady::Client),
             _ if self.leave != Leave::NotBegun => Err(NotReady::Leaving),
             _ if self.members.all().any(runs_consul) && is_unused(&self.view.store) => {
                 Err(NotReady::AmongConsul)
             }
-            (_, Some(name)) => Err(NotReady::Succeeded(name.clone())),
+            (_, Some(names)) => Err(NotReady::Succeeded(names)),
             (Some(server), None) => readiness::check(&self.view, server.expect, &is_up),
         };
         let reason = verdict.as_ref().err().map(ToString::to_string).unwrap_or_default();

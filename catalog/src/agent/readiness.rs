@@ -17,7 +17,7 @@ pub(super) enum NotReady {
     AmongConsul,
     #[error(
         "the cluster of {0} was moved, recovered or copied from that of this server. If this server is retired, stop and disable \
-         it. If {0} is only a copy, stop that, and run: consul force-leave {0}"
+         it. If that cluster is only a copy, stop its servers, and run for each: consul force-leave NAME"
     )]
     Succeeded(String),
     #[error("this server has no leader")]

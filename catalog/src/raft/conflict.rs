@@ -84,10 +84,19 @@ impl RaftNode {
                 let differs = self.contradicts(named)
                     || self.contradicts(committed)
                     || self.has_refused(message.from, now);
+                if differs {
+                    self.refused_candidate = Some((message.from, self.committed()));
+                }
                 if differs { Err(REFUSED) } else { Ok(()) }
             }
             _ => Ok(()),
         }
+    }
+
+    /// While there is no leader: a candidate that gets no vote because of its history.
+    pub(crate) fn refused_candidate(&self) -> Option<ServerId> {
+        let holds = |it: &(_, u64)| it.1 == self.committed() && self.leader().is_none();
+        self.refused_candidate.filter(holds).map(|it| it.0)
     }
 
     /// Whether this server has refused that one as its leader, and still gives its own history time to elect another.

@@ -134,6 +134,8 @@ pub(crate) struct RaftNode {
     /// How many voters do not keep up. The leader counts them, and tells the others in its heartbeats.
     pub(crate) lagging_voters: u64,
     conflict: Option<conflict::Conflict>,
+    /// The last candidate of another history, and the own commit index then.
+    refused_candidate: Option<(ServerId, u64)>,
     /// Neither this server nor any that has granted it a pre-vote has known a leader since it started: see [`restart`].
     is_cold: bool,
     /// The followers whose probe was repeated in the last heartbeat interval, and when.
@@ -185,6 +187,7 @@ impl RaftNode {
             leader_commit: 0,
             lagging_voters: 0,
             conflict: None,
+            refused_candidate: None,
             is_cold: !is_new,
             reprobed: Vec::new(),
             mutant,

@@ -282,6 +282,11 @@ impl Replica {
         self.raft.lost_conflict()
     }
 
+    /// While there is no leader: a candidate that gets no vote, because its log conflicts with committed entries.
+    pub(crate) fn refused_candidate(&self) -> Option<ServerId> {
+        self.raft.refused_candidate()
+    }
+
     /// Sets [`Settings::voters_min`].
     pub fn set_voters_min(&mut self, voters: usize) {
         self.settings.voters_min = voters;

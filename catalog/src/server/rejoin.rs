@@ -7,6 +7,7 @@ use uwasa_core::time::{Instant, SECOND};
 use super::bootstrap::log_failure;
 use super::disk::Disk;
 use super::{Server, Settings, Stage, StartError};
+use crate::entry::ServerId;
 use crate::raft::wal::Watermark;
 use crate::replica::bootstrap::Identity;
 use crate::storage::{self, Files};
@@ -19,16 +20,39 @@ pub(super) struct Rejoin {
     retry_at: Instant,
     /// The log is being set aside, so the replica must not write to it.
     pub(super) is_setting_aside: bool,
+    /// The candidate whose conflict the greeting names.
+    refused: Option<ServerId>,
 }
 
 impl Server {
     pub(super) fn poll_rejoin(&mut self, now: Instant) {
+        self.report_refused_candidate();
         if now >= self.rejoin.retry_at {
             let done = self.set_log_aside(now).and_then(|()| self.follow_successor(now));
             log_failure(
                 done.inspect_err(|_| self.rejoin.retry_at = now.plus_nanos(RETRY_INTERVAL)),
             );
         }
+    }
+
+    /// Only a leader shows which history has a quorum, so until there is one the operator has to decide.
+    fn report_refused_candidate(&mut self) {
+        let refused = self.replica().and_then(|it| it.refused_candidate());
+        if std::mem::replace(&mut self.rejoin.refused, refused) == refused {
+            return;
+        }
+        let peer = refused.and_then(|id| self.view.status.servers.get(id));
+        let reason = peer.map(|it| {
+            format!(
+                "its log conflicts with that of {}, as after a rollback of the servers' disks. Start the other servers. If they are \
+                 lost, stop these two, and run on the one whose data is to stay: consul operator raft recover DATA_DIR",
+                it.name
+            )
+        });
+        self.announce_wait(reason.as_deref());
+        reason
+            .iter()
+            .for_each(|it| tracing::warn!(target: "agent", "this server refuses its vote: {it}"));
     }
 
     fn set_log_aside(&mut self, now: Instant) -> Result<(), StartError> {

@@ -80,7 +80,14 @@ pub(super) fn report_failure(driver: &Driver, link: LinkId, addr: SocketAddr, er
         let why = format!("{}: check that it runs, and that its port is reachable", os_text(error));
         (DialStage::Unreachable, why)
     };
-    driver.0.tls.renewal().report(|it| it.on_failed_dial(addr, stage != DialStage::Unreachable));
+    // Another cluster's certificate would replace the one with which this client works.
+    if !driver.with(|agent, _| agent.is_dispensable(link)) {
+        driver
+            .0
+            .tls
+            .renewal()
+            .report(|it| it.on_failed_dial(addr, stage != DialStage::Unreachable));
+    }
     driver.handle(Input::DialFailed(link, DialFailure { stage, why }));
 }
 

@@ -27,20 +27,26 @@ pub(super) struct Doubt {
     /// The servers of the client's own cluster, or of the first of two.
     own: Vec<String>,
     other: Vec<String>,
+    /// The servers that must leave gossip before the client uses the other cluster.
+    blocking: Vec<String>,
 }
 
 impl Doubt {
-    pub(super) const fn new(reason: Reason, own: Vec<String>, other: Vec<String>) -> Self {
-        Self { reason, own, other }
+    pub(super) fn new(reason: Reason, own: Vec<String>, other: Vec<String>) -> Self {
+        Self { reason, blocking: own.clone(), own, other }
+    }
+
+    pub(super) fn with_failed(self, failed: Vec<String>) -> Self {
+        Self { blocking: failed, ..self }
     }
 }
 
 impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (own, other) = (self.own.join(", "), self.other.join(", "));
-        let commands = self.own.iter().map(|name| format!("consul force-leave {name}"));
+        let commands = self.blocking.iter().map(|name| format!("consul force-leave {name}"));
         let force_leave = Vec::from_iter(commands).join("; ");
-        // A file of 0.1.5 has no names.
+        // A file of 0.1.5 has no names, and the other cluster may have taken them over.
         let named = if own.is_empty() { String::new() } else { format!(" ({own})") };
         let forget =
             format!("stop this agent, remove {FILE} from its data directory, and start it");
@@ -71,8 +77,8 @@ impl fmt::Display for Doubt {
             ),
             Reason::OwnHasFailed => write!(
                 f,
-                "no server of this agent's cluster is alive, and {other} is another cluster with other data. Start {own}. To use \
-                 the other cluster instead, run on one of its servers: {force_leave}"
+                "no server of this agent's cluster{named} is alive, and {other} is another cluster with other data. Start its own \
+                 servers. To use the other cluster instead, run on one of its servers: {force_leave}"
             ),
             Reason::OwnIsUnknown => write!(
                 f,

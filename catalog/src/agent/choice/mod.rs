@@ -79,6 +79,11 @@ impl Chooser {
         self.survey.servers.iter().find(|(_, it)| it.observer == Some(link)).map(|(name, _)| name)
     }
 
+    /// Whether this link only observes another cluster, while the client's own serves it.
+    pub(super) fn is_dispensable(&self, link: LinkId) -> bool {
+        self.served.is_some() && self.observed(link).is_some()
+    }
+
     /// Whether this input concerns a link that only observes its server.
     pub(super) fn observes(&self, input: &Input) -> bool {
         link_of(input).is_some_and(|link| self.observed(link).is_some())
@@ -219,9 +224,12 @@ impl Chooser {
             self.served = None;
         }
         let own = self.scene.clusters.iter().filter(|it| it.cluster == chosen);
-        memory.left.extend(own.flat_map(|it| &it.predecessors));
-        memory.rivals.extend(rivals.into_iter().filter_map(|(cluster, _)| cluster.id()));
-        memory.rivals.retain(|id| Some(*id) != chosen.id() && !memory.left.contains(id));
+        memory.predecessors.extend(own.flat_map(|it| &it.predecessors));
+        memory.left.retain(|id| Some(*id) != chosen.id() && !memory.predecessors.contains(id));
+        memory.rivals.retain(|id| Some(*id) != chosen.id());
+        let rivals = rivals.into_iter().filter(|(cluster, _)| memory.is_new(*cluster));
+        let rivals = Vec::from_iter(rivals.filter_map(|(cluster, _)| cluster.id()));
+        memory.rivals.extend(rivals);
         let servers = &self.survey.servers;
         memory
             .addresses

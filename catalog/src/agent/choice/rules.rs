@@ -18,7 +18,7 @@ pub(super) struct Sighting {
     pub(super) predecessors: BTreeSet<ClusterId>,
     /// It has no data yet, and waits for a backup of Consul.
     pub(super) awaits_restore: bool,
-    /// One of its servers has the name and the address of a server of the client's own cluster.
+    /// Its servers have the names and addresses of all those that the client remembers of its own cluster.
     pub(super) is_in_place: bool,
 }
 
@@ -27,9 +27,9 @@ impl Sighting {
         cluster.id().is_some_and(|id| self.predecessors.contains(&id))
     }
 
-    /// A restore does not record where its backup came from, so any working cluster may hold the data of Consul's.
+    /// A restore does not record where its backup came from, so any cluster of Uwasa may hold the data of Consul's.
     fn may_succeed(&self, cluster: Cluster) -> bool {
-        self.succeeds(cluster) || cluster == Cluster::Consul && !self.is_down
+        self.succeeds(cluster) || cluster == Cluster::Consul && self.cluster != cluster
     }
 }
 
@@ -135,30 +135,32 @@ fn without_own(others: &[&Sighting], memory: &KnownServers, scene: &Scene) -> Ch
 /// Why a client that has lost its own cluster does not go to this one.
 fn obstacle(other: &Sighting, memory: &KnownServers, scene: &Scene) -> Option<Doubt> {
     let own = memory.own?;
-    let doubt = |reason, own| Some(Doubt::new(reason, own, other.servers.clone()));
-    let remembered = || Vec::from_iter(memory.addresses.keys().cloned());
-    let Cluster::Uwasa(id) = other.cluster else {
-        // The way back of a migration replaces the program on the same servers. Any other server of Consul is a leftover.
-        return doubt(Reason::Retired, remembered()).filter(|_| !other.is_in_place);
-    };
-    if memory.left.contains(&id) {
-        return doubt(Reason::Retired, remembered());
+    let remembered = memory.addresses.keys().filter(|it| !other.servers.contains(it));
+    let doubt = |reason| Doubt::new(reason, remembered.cloned().collect(), other.servers.clone());
+    let id = other.cluster.id();
+    if id.is_some_and(|it| memory.predecessors.contains(&it)) {
+        return Some(doubt(Reason::Retired));
     }
+    let Some(id) = id.filter(|it| !memory.left.contains(it)) else {
+        // Only an operator puts a former cluster back on the very servers, as on the way back to Consul.
+        return (!other.is_in_place).then(|| doubt(Reason::Retired));
+    };
     // Retired servers take a new cluster id when they are renamed or recovered, but their data is as old as before.
-    let is_sibling = !other.succeeds(own) && !other.predecessors.is_disjoint(&memory.left);
+    let is_retired = |it| memory.left.contains(it) || memory.predecessors.contains(it);
+    let is_sibling = !other.succeeds(own) && other.predecessors.iter().any(is_retired);
     match &scene.failed {
         _ if !is_sibling && !memory.rivals.contains(&id) => None,
-        None => doubt(Reason::OwnIsUnknown, remembered()),
+        None => Some(doubt(Reason::OwnIsUnknown)),
         Some(failed) if failed.is_empty() => None,
-        Some(failed) => doubt(Reason::OwnHasFailed, failed.clone()),
+        Some(failed) => Some(doubt(Reason::OwnHasFailed).with_failed(failed.clone())),
     }
 }
 
-/// The only cluster that is not down, unless one of the others has come from it.
+/// The only cluster that is not down, unless one of the others may have come from it.
 fn only_working<'a>(clusters: &[&'a Sighting]) -> Option<&'a Sighting> {
     let mut working = clusters.iter().copied().filter(|it| !it.is_down);
     let first = working.next()?;
-    let is_superseded = clusters.iter().any(|it| it.succeeds(first.cluster));
+    let is_superseded = clusters.iter().any(|it| it.may_succeed(first.cluster));
     (working.next().is_none() && !is_superseded).then_some(first)
 }
 

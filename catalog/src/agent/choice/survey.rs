@@ -166,13 +166,16 @@ impl Survey {
                 is_down: false,
                 predecessors: BTreeSet::new(),
                 awaits_restore: false,
-                is_in_place: false,
+                is_in_place: !memory.addresses.is_empty()
+                    && memory.addresses.iter().all(|(name, addr)| {
+                        let server = self.servers.get(name);
+                        server.is_some_and(|it| (it.addr, it.cluster()) == (*addr, Some(cluster)))
+                    }),
             });
             if !sighting.servers.contains(name) {
                 sighting.servers.push(name.clone());
             }
             let Some(server) = server else { continue };
-            sighting.is_in_place |= memory.addresses.get(name) == Some(&server.addr);
             if let Some(hello) = &server.greeting {
                 sighting.predecessors.extend(hello.successions.iter().map(|it| it.from));
                 sighting.awaits_restore |= hello.awaits_restore;

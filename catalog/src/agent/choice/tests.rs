@@ -26,14 +26,15 @@ fn sighting(word: &str) -> Sighting {
     }
 }
 
-/// `memory` has the own cluster, `<A` for one that was left, `~X` for a rival, and the flags of the scene.
+/// `memory` has the own cluster, `<A` for its predecessor, `!X` for another one that was left, `~X` for a rival, and the flags of the scene.
 fn decide(memory: &str, seen: &str) -> Choice {
     let words = || memory.split_whitespace();
     let ids =
         |mark| words().filter_map(|it| Some(it.strip_prefix(mark)?.as_bytes()[0].into())).collect();
     let own = words().find(|it| it.len() == 1).map(|it| sighting(it).cluster);
     let addresses = [("own1".to_owned(), ([192, 0, 2, 1], 8300).into())].into();
-    let known = KnownServers { own, left: ids('<'), rivals: ids('~'), addresses };
+    let known =
+        KnownServers { own, predecessors: ids('<'), left: ids('!'), rivals: ids('~'), addresses };
     let named = |flag| Vec::from_iter(memory.contains(flag).then(|| format!("{flag}1")));
     let scene = Scene {
         clusters: seen.split_whitespace().map(sighting).collect(),
@@ -61,7 +62,7 @@ const TABLE: &[(&str, &str, Option<char>, Option<Reason>)] = &[
     ("", "A- X-", None, Some(Two)),
     ("", "H X", None, Some(Two)),
     ("", "H- X", Some('X'), None),
-    ("", "H X-", Some('H'), None),
+    ("", "H X-", None, Some(Two)),
     ("", "H X0", Some('H'), None),
     // Its own cluster runs.
     ("A", "A", Some('A'), None),
@@ -85,10 +86,10 @@ const TABLE: &[(&str, &str, Option<char>, Option<Reason>)] = &[
     ("A ~B", "A- B", Some('A'), Some(OwnHasNoLeader)),
     ("H", "H X", None, Some(MayHaveMoved)),
     ("H", "H- X", None, Some(MayHaveMoved)),
-    ("H", "H X-", Some('H'), None),
+    ("H", "H X-", None, Some(MayHaveMoved)),
     ("H", "H- X0", Some('H'), None),
     ("H steady", "H X", Some('H'), None),
-    ("H <X", "H X", Some('H'), None),
+    ("H !X", "H X", Some('H'), None),
     // No server of its own is alive.
     ("A failed", "", None, None),
     ("A failed", "B", Some('B'), None),
@@ -99,7 +100,10 @@ const TABLE: &[(&str, &str, Option<char>, Option<Reason>)] = &[
     ("B <A restarted", "A=", None, Some(Retired)),
     ("B <A failed", "A C", Some('C'), None),
     ("B <A failed", "S", None, Some(OwnHasFailed)),
-    ("H <X", "X=", None, Some(Retired)),
+    ("H !X", "X", None, Some(Retired)),
+    ("H !X", "X=", Some('X'), None),
+    ("X !A", "A", None, Some(Retired)),
+    ("X !A", "A=", Some('A'), None),
     ("X", "H", None, Some(Retired)),
     ("X", "H=", Some('H'), None),
     ("A ~X failed", "X", None, Some(OwnHasFailed)),
@@ -123,7 +127,7 @@ fn every_doubt_names_both_clusters_and_a_command() {
         ("H", "H- X", ["(h1)", "x1", "consul force-leave h1"]),
         ("A", "A- X", ["(a1)", "x1", "remove known-servers.json"]),
         ("B <A", "A", ["(own1)", "a1", "remove known-servers.json"]),
-        ("A ~X failed", "X", ["Start failed1", "x1", "consul force-leave failed1"]),
+        ("A ~X failed", "X", ["(own1)", "x1", "consul force-leave failed1"]),
         ("A ~X restarted", "X", ["(own1)", "x1", "remove known-servers.json"]),
     ] {
         let text = decide(memory, seen).doubt().map(ToString::to_string).unwrap_or_default();

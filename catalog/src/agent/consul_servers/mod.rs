@@ -129,7 +129,7 @@ impl Agent {
         }
         chooser.confirm(self.now);
         if self.settings.mutant.is(Mutant::RetiredServersBootFirst) {
-            chooser.memory.left.clear();
+            (chooser.memory.left, chooser.memory.predecessors) = Default::default();
         }
         self.remember_servers();
     }

@@ -4,6 +4,7 @@ use uwasa_catalog::agent::{Input, MemberStatus};
 use uwasa_catalog::storage::Files as _;
 use uwasa_core::time::SECOND;
 
+use super::super::admin::{Image, image_of};
 use super::agents::{CLIENT, ask, cluster, get, put};
 use super::mistakes::{copy, wait_for_voters};
 use super::returns::move_servers;
@@ -121,6 +122,24 @@ fn a_client_keeps_working_when_a_copy_appears_and_after_its_own_restart() {
 }
 
 #[test]
+fn a_client_follows_a_server_that_has_started_once_without_its_volume() {
+    let mut world = Testbed::new(1, 1, 0);
+    let client = world.add_machine(None);
+    put(&mut world, client, "/v1/kv/k", "1");
+    world.kill(0);
+    let volume = image_of(&world.files(0));
+    world.machines[0].is_rival = true;
+    for (files, status) in [(&Image::default(), 404), (&volume, 200)] {
+        world.files(0).wipe();
+        files.iter().for_each(|(name, bytes)| world.files(0).replace(name, bytes).unwrap());
+        world.start(0);
+        world.pass(10 * SECOND);
+        assert_eq!(ask(&mut world, client, "GET", "/v1/kv/k", "").0, status);
+        world.kill(0);
+    }
+}
+
+#[test]
 fn a_retired_server_that_has_met_its_successor_is_not_ready() {
     let (mut world, _) = cluster(1);
     let servers = move_all(&mut world);
@@ -129,7 +148,7 @@ fn a_retired_server_that_has_met_its_successor_is_not_ready() {
     let reason = |world: &mut Testbed, it| get(world, it, "/v1/status/ready")["Reason"].to_string();
     assert_eq!(reason(&mut world, servers[0]), r#""""#);
     servers.iter().for_each(|it| world.lose(*it));
-    assert!(reason(&mut world, 0).contains("the cluster of n4 was moved"));
+    assert!(reason(&mut world, 0).contains("the cluster of n4, n5, n6 was moved"));
     // A copy looks the same to its original, so the operator can end that.
     for server in servers {
         world.gossip(server, MemberStatus::Left);

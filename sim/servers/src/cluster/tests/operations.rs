@@ -146,6 +146,22 @@ fn a_latecomer_with_a_later_term_and_a_compacted_log_replaces_no_write() {
     }
 }
 
+#[test]
+fn a_latecomer_that_is_needed_for_the_quorum_names_the_conflict() {
+    let mut world = roll_back_beside_a_newer_disk(1);
+    (0..2).for_each(|it| world.start(it));
+    put(&mut world, 0, "/v1/kv/kept", "1");
+    world.kill(1);
+    world.pass(5 * SECOND);
+    world.start(2);
+    let (_, error) = ask(&mut world, 0, "PUT", "/v1/kv/k", "");
+    assert!(error.contains("server n2 waits: its log conflicts with that of n0"), "{error}");
+    world.start(1);
+    world.pass(20 * SECOND);
+    assert_eq!(get(&mut world, 2, "/v1/kv/?keys&stale"), serde_json::json!(["kept"]));
+    assert_eq!(get(&mut world, 0, "/v1/status/ready")["Waiting"], serde_json::json!([]));
+}
+
 /// The procedure of docs/consul/outage-recovery.md, on servers that skip no term.
 #[test]
 fn a_rollback_that_starts_the_newest_server_first_keeps_every_write() {
