@@ -3,6 +3,7 @@
 mod cache;
 mod chain;
 mod completion;
+mod compression;
 mod endpoint;
 mod lookup;
 mod name;

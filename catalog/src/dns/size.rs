@@ -3,15 +3,16 @@
 use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, emit_message_parts};
 use hickory_proto::rr::rdata::opt::EdnsCode;
 use hickory_proto::rr::{Record, RecordType};
-use hickory_proto::serialize::binary::{BinEncoder, NameEncoding};
+use hickory_proto::serialize::binary::BinEncoder;
 
-use super::{Answer, QueryContext, Reply, Settings};
+use super::compression::Compressor;
+use super::{QueryContext, Reply, Settings};
 
 /// The size of a datagram without EDNS.
 const PLAIN_BYTES_MAX: usize = 512;
 /// The largest UDP payload over IPv4, whatever size EDNS announces.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
-/// Records that a client without a larger EDNS size gets for its instances, additional ones included.
+/// Most instances that a client without a larger EDNS size gets, whatever `udp_answer_limit` says.
 const PLAIN_RECORDS_MAX: usize = 8;
 /// The size of an A record with a compressed name.
 const RECORD_BYTES_MIN: usize = 16;
@@ -27,7 +28,24 @@ enum Additional {
     All,
     /// All but node metadata.
     Addresses,
+    /// The first address of each target, with the CNAME records that lead to it.
+    OneAddress,
     None,
+}
+
+impl Additional {
+    /// Those of an answer's additional records that are sent.
+    fn of(self, records: &[Record]) -> impl Iterator<Item = &Record> {
+        let is_address = |record: &Record| record.record_type().is_ip_addr();
+        let count = match self {
+            Self::All | Self::Addresses => records.len(),
+            Self::OneAddress => records.iter().position(is_address).map_or(0, |at| at + 1),
+            Self::None => 0,
+        };
+        records[..count]
+            .iter()
+            .filter(move |record| self == Self::All || record.record_type() != RecordType::TXT)
+    }
 }
 
 /// The limits of the reply to one request.
@@ -57,11 +75,11 @@ impl<'a> Budget<'a> {
 
     /// The same for SRV records.
     pub(super) fn locations(&self) -> usize {
-        if self.is_plain {
-            self.settings.udp_answer_limit.clamp(1, PLAIN_RECORDS_MAX) + 1
-        } else {
-            self.bytes_max / SRV_BYTES_MIN
-        }
+        if self.is_plain { self.plain_answers() + 1 } else { self.bytes_max / SRV_BYTES_MIN }
+    }
+
+    fn plain_answers(&self) -> usize {
+        self.settings.udp_answer_limit.clamp(1, PLAIN_RECORDS_MAX)
     }
 
     /// Encodes as many answers as fit. The CNAME chain is never cut.
@@ -69,17 +87,17 @@ impl<'a> Budget<'a> {
         let all = reply.answers.len();
         let mut wanted = all;
         if self.is_plain && reply.is_choice {
-            wanted = wanted.min(self.settings.udp_answer_limit.max(1));
-            let records = |answers: &[Answer]| -> usize {
-                answers.iter().map(|answer| 1 + answer.extra.len()).sum()
-            };
-            while wanted > 1 && records(&reply.answers[..wanted]) > PLAIN_RECORDS_MAX {
-                wanted -= 1;
-            }
+            wanted = wanted.min(self.plain_answers());
         }
         // Some instances of a service are a valid answer; a part of any other record set is not.
         let tells_cut = self.settings.enable_truncate || !reply.is_choice;
-        for additional in [Additional::All, Additional::Addresses, Additional::None] {
+        let has_additionals =
+            !reply.additionals.is_empty() || reply.answers.iter().any(|it| !it.extra.is_empty());
+        let last_with_addresses =
+            if has_additionals { Additional::OneAddress } else { Additional::All };
+        for additional in
+            [Additional::All, Additional::Addresses, Additional::OneAddress, Additional::None]
+        {
             let emit = |count: usize| {
                 let lacks_addresses = additional == Additional::None && reply.is_choice;
                 self.emit(&reply, count, additional, tells_cut && (count < all || lacks_addresses))
@@ -88,7 +106,10 @@ impl<'a> Budget<'a> {
                 Ok(bytes) => return bytes,
                 Err(size) => size,
             };
-            if !reply.is_choice && additional != Additional::None {
+            // An instance is worth more than metadata or a second address, but not more than the address of another instance.
+            let may_cut = additional == Additional::None
+                || reply.is_choice && additional == last_with_addresses;
+            if !may_cut {
                 continue;
             }
             if let Some(bytes) = self.longest(wanted, size, &emit) {
@@ -138,28 +159,21 @@ impl<'a> Budget<'a> {
         metadata.recursion_available = reply.recursion_available;
         metadata.response_code = reply.code;
         let answers = &reply.answers[..count];
-        let is_sent = |record: &&Record| match additional {
-            Additional::All => true,
-            Additional::Addresses => record.record_type() != RecordType::TXT,
-            Additional::None => false,
-        };
-        let extra = answers.iter().flat_map(|answer| &answer.extra).chain(&reply.additionals);
+        let extra = answers.iter().map(|answer| &answer.extra).chain([&reply.additionals]);
         let mut bytes = Vec::with_capacity(PLAIN_BYTES_MAX);
-        let mut encoder = BinEncoder::new(&mut bytes);
-        if self.settings.disable_compression {
-            encoder.set_name_encoding(NameEncoding::Uncompressed);
-        }
+        let names = Compressor::new(!self.settings.disable_compression);
         let header = emit_message_parts(
             &metadata,
-            &mut (asked.op_code == OpCode::Query).then_some(&reply.query).into_iter(),
-            &mut reply.aliases.iter().chain(answers.iter().map(|answer| &answer.record)),
-            &mut reply.authorities.iter(),
-            &mut extra.filter(is_sent),
+            &mut names
+                .section((asked.op_code == OpCode::Query).then_some(&reply.query).into_iter()),
+            &mut names.section(reply.aliases.iter().chain(answers.iter().map(|it| &it.record))),
+            &mut names.section(reply.authorities.iter()),
+            &mut names.section(extra.flat_map(|records| additional.of(records))),
             self.edns().as_ref(),
             None,
-            &mut encoder,
+            &mut BinEncoder::new(&mut bytes),
         );
-        // The encoder drops what lies beyond 64 KiB and says so with TC.
+        // Beyond 64 KiB the encoder fails, or drops the OPT record and says so with TC.
         header.ok().filter(|it| !it.metadata.truncation).ok_or(None)?;
         if bytes.len() > self.bytes_max {
             return Err(Some(bytes.len()));

@@ -12,13 +12,35 @@ use super::lookup::Targets;
 use super::name::{NameKind, parse};
 use super::zone::{Zone, address_records, meta_records};
 use super::{Answer, ExternalName, Reply};
+use crate::entry::folded;
 use crate::query::Instance;
 
 /// Most addresses given for a target that is itself a service.
 const TARGET_ADDRESSES_MAX: usize = 8;
 
+/// What the target of an SRV record names.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Target<'a> {
+    /// A node, by its folded name.
+    Node(&'a str),
+    Address(IpAddr),
+    /// A host name, in lower case.
+    Host(String),
+}
+
+/// What an answer holds already. A record that stood twice would take the room of an instance.
+#[derive(Default)]
+struct Listed<'a> {
+    /// The target, port and weight of each SRV record.
+    locations: BTreeSet<(Target<'a>, u16, u16)>,
+    /// The targets whose addresses are in the additional section.
+    targets: BTreeSet<Target<'a>>,
+    /// The nodes whose metadata is there.
+    nodes: BTreeSet<&'a str>,
+}
+
 impl<'a> Zone<'a> {
-    /// Adds an SRV record for each instance.
+    /// Adds an SRV record for each instance, but no record twice.
     pub(super) fn add_locations(
         &mut self,
         reply: &mut Reply,
@@ -27,61 +49,67 @@ impl<'a> Zone<'a> {
     ) {
         reply.is_choice = true;
         let number = |number: i64| u16::try_from(number.max(0)).unwrap_or(u16::MAX);
-        let mut resolved = BTreeSet::new();
+        let mut listed = Listed::default();
         for instance in instances {
             if reply.answers.len() >= self.locations {
                 break;
             }
             let endpoint = Endpoint::of_instance(instance, self.translate);
-            let (target, extra) = if let Some(found) = self.own_target(instance, endpoint, ttl) {
-                found
-            } else if let Some(target) = parse(endpoint.host) {
-                let is_new = resolved.insert(target.clone());
-                let extra = if is_new { self.resolve(reply, &target, ttl) } else { Vec::new() };
-                (target, extra)
-            } else {
-                continue;
-            };
+            let Some((target, name)) = self.target(instance, endpoint) else { continue };
             let service = &instance.row.service;
             let weights = service.weights;
             let weight = if instance.is_warning { weights.warning } else { weights.passing };
             let wan = self.translate.then(|| service.tagged_addresses.get("wan")).flatten();
             let port = wan.map(|wan| wan.port).filter(|port| *port != 0).unwrap_or(service.port);
-            let port = instance.named_port.unwrap_or(port);
-            let data = RData::SRV(SRV::new(1, number(weight), number(port), target));
+            let (port, weight) = (number(instance.named_port.unwrap_or(port)), number(weight));
+            if !listed.locations.insert((target.clone(), port, weight)) {
+                continue;
+            }
+            let mut extra = match target {
+                _ if !listed.targets.insert(target.clone()) => Vec::new(),
+                Target::Node(_) => address_records(&name, ttl, endpoint.addresses(RecordType::ANY)),
+                Target::Address(ip) => address_records(&name, ttl, [ip]),
+                Target::Host(_) => self.resolve(reply, &name, ttl),
+            };
+            if self.settings.node_meta_txt
+                && !instance.node.node.meta.is_empty()
+                && !matches!(target, Target::Host(_))
+                && listed.nodes.insert(&instance.row.node)
+                && let Some(node) = self.name(&instance.node.node.name, "node")
+            {
+                extra.extend(meta_records(instance.node, &node, ttl));
+            }
+            let data = RData::SRV(SRV::new(1, weight, port, name));
             let record = Record::from_rdata(self.query.name().clone(), ttl, data);
             reply.answers.push(Answer { record, extra });
         }
     }
 
-    /// The target of an instance that has an IP address, with its additional records.
-    fn own_target(
+    /// The target of an instance, with its name. `None`: DNS cannot carry its address.
+    fn target(
         &self,
         instance: &Instance<'a>,
         endpoint: Endpoint<'a>,
-        ttl: u32,
-    ) -> Option<(Name, Vec<Record>)> {
+    ) -> Option<(Target<'a>, Name)> {
         let addresses = || endpoint.addresses(RecordType::ANY);
         let registered = parse_ip(endpoint.host).filter(|ip| addresses().any(|own| own == *ip));
-        let ip = registered.or_else(|| addresses().next())?;
-        let node = self.name(&instance.node.node.name, "node");
-        let is_at_node = instance.row.service.address.is_empty()
-            && addresses().eq(Endpoint::of_node(instance.node).addresses(RecordType::ANY));
-        let (target, mut extra) = if let Some(node) = node.as_ref().filter(|_| is_at_node) {
-            (node.clone(), address_records(node, ttl, addresses()))
-        } else {
-            let digits = match ip {
-                IpAddr::V4(ip) => format!("{:08x}", ip.to_bits()),
-                IpAddr::V6(ip) => format!("{:032x}", ip.to_bits()),
-            };
-            let target = self.name(&digits, "addr")?;
-            let extra = address_records(&target, ttl, [ip]);
-            (target, extra)
+        let Some(ip) = registered.or_else(|| addresses().next()) else {
+            return Some((
+                Target::Host(folded(endpoint.host.trim_end_matches('.'))),
+                parse(endpoint.host)?,
+            ));
         };
-        if let Some(node) = node.filter(|_| self.settings.node_meta_txt) {
-            extra.extend(meta_records(instance.node, &node, ttl));
+        if instance.row.service.address.is_empty()
+            && addresses().eq(Endpoint::of_node(instance.node).addresses(RecordType::ANY))
+            && let Some(name) = self.name(&instance.node.node.name, "node")
+        {
+            return Some((Target::Node(&instance.row.node), name));
         }
-        Some((target, extra))
+        let digits = match ip {
+            IpAddr::V4(ip) => format!("{:08x}", ip.to_bits()),
+            IpAddr::V6(ip) => format!("{:032x}", ip.to_bits()),
+        };
+        Some((Target::Address(ip), self.name(&digits, "addr")?))
     }
 
     /// The additional records for a target that is a host name.

@@ -18,6 +18,10 @@ use crate::memo::Memo;
 use crate::query::Failover;
 use crate::store::{NodeRow, ServiceRow, Store};
 
+/// Instances with the same address and port share one SRV record. If that halves an answer, this many times as many
+/// are drawn. The bound keeps the cost of a query independent of the size of its service.
+const SECOND_DRAW_FACTOR: usize = 8;
+
 /// The state of one query while it is answered.
 pub(super) struct Zone<'a> {
     pub(super) store: &'a Store,
@@ -141,8 +145,14 @@ impl<'a> Zone<'a> {
                 self.add_locations(reply, instances, *ttl)
             }
             Subject::Roster { roster, ttl } if kind == RecordType::SRV => {
-                let instances = roster.draw_instances(self.store, self.locations, self.rng);
-                self.add_locations(reply, &instances, *ttl);
+                for count in [self.locations, self.locations * SECOND_DRAW_FACTOR] {
+                    let instances = roster.draw_instances(self.store, count, self.rng);
+                    reply.answers.clear();
+                    self.add_locations(reply, &instances, *ttl);
+                    if instances.len() < count || 2 * reply.answers.len() > self.locations {
+                        break;
+                    }
+                }
             }
             Subject::Instances { .. } | Subject::Roster { .. } => {
                 (reply.is_choice, reply.candidates) = (true, self.candidates(subject));

@@ -69,6 +69,49 @@ fn ten_thousand_instances_of_one_node_fill_the_largest_datagram_and_stream() {
     }
 }
 
+/// The answer for `web` with this EDNS size.
+fn large_answer(server: &mut Server, kind: RecordType, size: u16) -> Message {
+    let request =
+        with_edns(question("web.service.consul", kind), |it| _ = it.set_max_payload(size));
+    server.send(&request, UDP)
+}
+
+/// The counts are those of Consul 1.8.7 for the same rows.
+#[test]
+fn names_are_compressed_beyond_the_first_120_and_neither_metadata_nor_ipv6_displaces_an_instance() {
+    let mut server = Server::new();
+    for at in 0..300 {
+        let address = format!("10.1.{}.{}", at / 256, at % 256);
+        server.catalog.register(&json!({
+            "Node": format!("node-{at:04}"), "Address": address, "TaggedAddresses": {"lan_ipv6": format!("fd00::{at}")},
+            "NodeMeta": {"rack": "r1", "zone": "z1"}, "Service": {"Service": "web"},
+        }));
+    }
+    assert_eq!(large_answer(&mut server, A, 8192).answers.len(), 300);
+    let answer = large_answer(&mut server, SRV, 8192);
+    assert_eq!((answer.answers.len(), answer.additionals.len()), (133, 133));
+    assert_eq!(large_answer(&mut server, SRV, 65_000).additionals.len(), 4 * 300);
+    assert_eq!(server.ask("web.service.consul", SRV).answers.len(), 3);
+}
+
+#[test]
+fn no_record_stands_twice_in_an_srv_answer() {
+    let mut server = Server::new();
+    for at in 0..20 {
+        let service = json!({"ID": at.to_string(), "Service": "web", "Port": 1 + at / 7});
+        let meta = json!({"rack": "r1"});
+        server.catalog.register(
+            &json!({"Node": "n", "Address": "10.0.0.1", "NodeMeta": meta, "Service": service}),
+        );
+    }
+    let answer = large_answer(&mut server, SRV, 1232);
+    assert_eq!(answer.answers.len(), 3);
+    assert_eq!(data(&answer.additionals), ["10.0.0.1", "rack=r1"]);
+    for _ in 0..8 {
+        assert_eq!(server.ask("web.service.consul", SRV).answers.len(), 3);
+    }
+}
+
 #[test]
 fn large_metadata_is_dropped_before_addresses_and_a_cut_txt_set_says_so() {
     let mut server = Server::new();
