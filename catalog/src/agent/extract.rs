@@ -166,7 +166,14 @@ impl<'a> Collector<'a> {
                     .checks()
                     .all()
                     .filter(|row| status == "any" || row.check.status == *status);
-                rows.for_each(|row| self.picked.check(row));
+                let mut nodes = BTreeSet::new();
+                for row in rows {
+                    self.picked.check(row);
+                    nodes.extend(row.check.service_id.is_empty().then_some(&row.node));
+                }
+                // A node check applies to these, so a query must return when one of them changes.
+                let instances = nodes.into_iter().flat_map(|node| view.services().of_node(node));
+                instances.for_each(|row| self.picked.instance(row));
             }
             RowSet::Address(ip) => {
                 subject::pick_at(&self.visible(Scope::Catalog), *ip, &mut self.picked)

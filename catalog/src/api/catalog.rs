@@ -32,20 +32,28 @@ pub(super) fn services(
     selection: &Selection,
     format: Format<'_>,
 ) -> Result<Body, Error> {
+    let mut tags: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
+    for (_, row) in listed_instances(store, selection, format)? {
+        tags.entry(&row.service.name).or_default().extend(&row.service.tags);
+    }
+    Ok(format.json(&tags))
+}
+
+/// The instances whose names and tags [`services`] lists.
+pub(super) fn listed_instances<'a>(
+    store: &'a Store,
+    selection: &Selection,
+    format: Format<'_>,
+) -> Result<Vec<(&'a NodeRow, &'a ServiceRow)>, Error> {
     let rows = store.services().all().filter_map(|row| Some((store.nodes().get(&row.node)?, row)));
     let rows: Vec<_> = rows.filter(|(node, _)| selection.fits_node(node)).collect();
     if selection.filter.is_some() {
         let mut repeats = Repeats::new(store);
         rows.iter().try_for_each(|(node, row)| repeats.instance(node, row))?;
     }
-    let rows = selection.select(&schema::INSTANCE, rows, usize::MAX, |(node, row)| {
+    selection.select(&schema::INSTANCE, rows, usize::MAX, |(node, row)| {
         InstanceShape::new(store, node, row, format.datacenter)
-    })?;
-    let mut tags: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
-    for (_, row) in rows {
-        tags.entry(&row.service.name).or_default().extend(&row.service.tags);
-    }
-    Ok(format.json(&tags))
+    })
 }
 
 /// The instances of a service with their nodes.

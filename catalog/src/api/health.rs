@@ -16,15 +16,34 @@ use crate::store::{CheckRow, NodeRow, ServiceRow, Store};
 /// A list of checks; `rows` are ordered by node and id.
 pub(super) fn checks<'a>(
     store: &'a Store,
-    mut rows: Vec<&'a CheckRow>,
+    rows: Vec<&'a CheckRow>,
     selection: &Selection,
     format: Format<'_>,
 ) -> Result<Body, Error> {
+    let mut rows = on_selected_nodes(store, rows, selection);
     let mut repeats = Repeats::new(store);
-    rows.retain(|row| store.nodes().get(&row.node).is_some_and(|node| selection.fits_node(node)));
     rows.iter().try_for_each(|row| repeats.check(row))?;
     selection.sort(store, &mut rows, |row| &row.node);
     selection.list(&schema::CHECK, rows, |row| CheckShape::of_row(store, row), format)
+}
+
+fn on_selected_nodes<'a>(
+    store: &Store,
+    mut rows: Vec<&'a CheckRow>,
+    selection: &Selection,
+) -> Vec<&'a CheckRow> {
+    rows.retain(|row| store.nodes().get(&row.node).is_some_and(|node| selection.fits_node(node)));
+    rows
+}
+
+/// The rows that [`checks`] lists.
+pub(super) fn selected<'a>(
+    store: &'a Store,
+    rows: Vec<&'a CheckRow>,
+    selection: &Selection,
+) -> Result<Vec<&'a CheckRow>, Error> {
+    let rows = on_selected_nodes(store, rows, selection);
+    selection.select(&schema::CHECK, rows, usize::MAX, |row| CheckShape::of_row(store, row))
 }
 
 pub(super) fn of_service<'a>(store: &'a Store, name: &str) -> Vec<&'a CheckRow> {

@@ -1,12 +1,16 @@
-//! Whether a batch of changes alters the result of a blocking query. The query runs on the touched rows alone, before and after.
+//! Whether a batch of changes concerns a blocking query. The query runs on the touched rows alone, before and after.
+//!
+//! A change concerns a query if it alters the result, or a row that the result stands for. A router waits on a list of checks,
+//! services or keys, and reads the details when that returns. So the new port of an instance must end its wait, although no such
+//! list shows a port.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use super::{Body, Format, Query, QueryMeta, Read, Selection};
+use super::{Body, Error, Format, Query, QueryMeta, Read, Selection, catalog, health};
 use crate::acl::{Authorizer, RulesId};
 use crate::entry;
-use crate::store::{Store, Watched};
+use crate::store::{CheckRow, Store, Watched};
 
 /// The rows that may be examined for one batch, because Raft waits meanwhile. Further queries wake.
 const ROWS_MAX: usize = 8_192;
@@ -34,7 +38,7 @@ impl<'a> Impact<'a> {
         }
     }
 
-    /// Whether the result is certainly the same. It is judged with the caller's rights, or a filter could probe hidden rows.
+    /// Whether the changes certainly do not concern a query. It is judged with the caller's rights, or a filter could probe hidden rows.
     pub(crate) fn spares(&mut self, read: &Read, caller: &Authorizer) -> bool {
         if self.changes.is_empty() {
             return true;
@@ -58,7 +62,11 @@ impl<'a> Impact<'a> {
                 if let Ok(Body::Json(body)) = &after {
                     self.examined += body.len() / ROW_BYTES;
                 }
-                after.is_ok() && before == after
+                after.is_ok() && before == after && {
+                    let [before, after] =
+                        excerpts.each_ref().map(|it| read.query.sources(it, format, caller));
+                    after.is_ok() && before == after
+                }
             }
         })
     }
@@ -71,7 +79,54 @@ impl Read {
     }
 }
 
+/// The modify indexes of the nodes of these checks, and of the instances to which they apply.
+fn checked(store: &Store, checks: &[&CheckRow]) -> Vec<u64> {
+    let mut indexes = Vec::new();
+    for CheckRow { node, check, .. } in checks {
+        indexes.extend(store.nodes().get(node).map(|row| row.modify_index));
+        if check.service_id.is_empty() {
+            indexes.extend(store.services().of_node(node).map(|row| row.modify_index));
+        } else {
+            indexes.extend(store.services().get(node, &check.service_id).map(|it| it.modify_index));
+        }
+    }
+    indexes
+}
+
 impl Query {
+    /// The modify indexes of the rows that the result stands for without showing them, as far as the caller may see them.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "any other result shows its rows")]
+    fn sources(
+        &self,
+        store: &Store,
+        format: Format<'_>,
+        caller: &Authorizer,
+    ) -> Result<Vec<u64>, Error> {
+        let store = &*store.visible(self.authorize(store, caller)?, caller);
+        let (checks, selection) = match self {
+            Self::Keys { prefix, .. } => {
+                return Ok(store.keys().all(prefix).map(|(_, row)| row.modify_index).collect());
+            }
+            Self::Services(selection) => {
+                let mut indexes = Vec::new();
+                for (node, row) in catalog::listed_instances(store, selection, format)? {
+                    indexes.push(row.modify_index);
+                    indexes.extend((!selection.is_all()).then_some(node.modify_index));
+                }
+                return Ok(indexes);
+            }
+            Self::NodeChecks { node, selection } => {
+                (store.checks().of_node(node).collect(), selection)
+            }
+            Self::ServiceChecks { service, selection } => {
+                (health::of_service(store, service), selection)
+            }
+            Self::Checks { status, selection } => (health::with_status(store, status), selection),
+            _ => return Ok(Vec::new()),
+        };
+        Ok(checked(store, &health::selected(store, checks, selection)?))
+    }
+
     /// Whether it is a list by node or key that shows less than its topic covers.
     #[expect(clippy::wildcard_enum_match_arm, reason = "a query that is not examined wakes")]
     fn may_be_spared(&self, has_acls: bool) -> bool {
@@ -79,8 +134,7 @@ impl Query {
             selection.near.is_none() && selection.filter.as_ref().is_none_or(|it| it.is_cheap())
         };
         match self {
-            Self::Tree(_) => has_acls,
-            Self::Keys { .. } => true,
+            Self::Tree(_) | Self::Keys { .. } => has_acls,
             Self::Health { selection, only_passing: false, .. } | Self::Nodes(selection)
                 if selection.is_all() =>
             {

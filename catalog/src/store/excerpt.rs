@@ -27,20 +27,6 @@ impl Store {
             }
             (nodes.len() + keys.len() <= ROWS_MAX).then_some(())?;
         }
-        if changes.contains(&Watched::Rows(Topic::Services)) {
-            // An untouched instance keeps its service in the list of services, usually with the same tags.
-            let witnesses = changes.iter().take(ROWS_MAX).filter_map(|change| {
-                let Watched::Rows(Topic::Service(name)) = change else { return None };
-                after
-                    .services
-                    .named(name)
-                    .take(ROWS_MAX)
-                    .map(|row| &row.node)
-                    .find(|node| !nodes.contains(node))
-            });
-            let witnesses: Vec<_> = witnesses.collect();
-            nodes.extend(witnesses);
-        }
         let ((before, one), (after, other)) =
             (before.excerpt(&nodes, &keys)?, after.excerpt(&nodes, &keys)?);
         Some(([before, after], one + other))

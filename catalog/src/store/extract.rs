@@ -29,7 +29,7 @@ pub enum RowSet {
     Nodes,
     /// All instances with their nodes.
     Instances,
-    /// The checks with a status, or with `any`, and what they belong to.
+    /// The checks with a status, or with `any`, and the nodes and instances to which they apply.
     Checks(String),
     /// The nodes and instances at an address.
     Address(IpAddr),

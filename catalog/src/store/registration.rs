@@ -27,10 +27,18 @@ impl Store {
         self.record(Part::Service(folded(name)));
     }
 
-    /// Raises the index of the list of checks, which also shows names and tags from other tables.
+    /// Raises the index of the list of checks. It also shows names and tags from other tables, and routers wait on it to learn
+    /// of any change to the instances and nodes that its checks apply to.
     fn touch_checks(&mut self, index: u64) {
         self.checks.touch_list(index);
         self.mark_changed([Topic::Checks]);
+    }
+
+    /// The same, if a check of this instance or of its node exists.
+    fn touch_checks_of(&mut self, index: u64, node: &str, id: &str) {
+        if [id, ""].iter().any(|id| self.checks.of_service(node, id).next().is_some()) {
+            self.touch_checks(index);
+        }
     }
 
     /// Raises the index of an id by which a node is no longer found.
@@ -44,7 +52,6 @@ impl Store {
     fn put_node(&mut self, index: u64, node: &Node, create_index: Option<u64>) {
         let old = self.nodes.get(&node.name).map(|row| &row.node);
         let former_id = old.filter(|old| old.id != node.id).map(|old| old.id.clone());
-        let affects_checks = old.is_some_and(|old| old.name != node.name || old.meta != node.meta);
         if !self.nodes.put(index, node, create_index) {
             return;
         }
@@ -55,7 +62,7 @@ impl Store {
         self.record(Part::Node(folded(&node.name)));
         self.touch(index, &node.name, None);
         self.touch_former_id(index, &former_id.unwrap_or_default());
-        if affects_checks && self.checks.of_node(&node.name).next().is_some() {
+        if self.checks.of_node(&node.name).next().is_some() {
             self.touch_checks(index);
         }
         // A filter on the list of services may select by any field of the node.
@@ -100,14 +107,7 @@ impl Store {
         if service.name.is_empty() {
             return Err(ApplyError::NoServiceName);
         }
-        let old = self.services.get(node, &service.id).map(|row| &row.service);
-        let renamed = old.map(|old| old.name.clone());
-        let is_relabeled = old.map_or(service.id.is_empty(), |old| {
-            old.name != service.name || old.tags != service.tags
-        });
-        if is_relabeled && self.checks.of_service(node, &service.id).next().is_some() {
-            self.touch_checks(index);
-        }
+        let renamed = self.services.get(node, &service.id).map(|row| row.service.name.clone());
         if self.services.put(index, node, service, listeners) {
             if renamed.is_none() {
                 self.note(ChangeKind::InstanceRegistered, node, &service.name);
@@ -118,6 +118,7 @@ impl Store {
             self.record(Part::Service(folded(&service.name)));
             self.mark_changed([Topic::Services]);
             self.touch(index, node, Some(&service.id));
+            self.touch_checks_of(index, node, &service.id);
         }
         Ok(())
     }
@@ -192,6 +193,7 @@ impl Store {
             self.mark_changed([Topic::Services]);
             self.touch_former(when.index, &service.name, node, id);
             self.touch(when.index, node, Some(id));
+            self.touch_checks_of(when.index, node, id);
         }
     }
 

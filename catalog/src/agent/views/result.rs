@@ -12,7 +12,7 @@ use crate::agent::{ClusterError, Response};
 use crate::api::{DeltaReply, Error, Impact, Reply};
 use crate::rpc::RpcResponse;
 use crate::server::Failed;
-use crate::store::Watched;
+use crate::store::{Subject, Watched};
 
 /// An extract is computed and sent whole. So the next fetch waits this long, and a millisecond for each row, up to a tick.
 const EXTRACT_PAUSE: u64 = 50 * MILLISECOND;
@@ -150,11 +150,13 @@ impl Views {
             }
         }
         let mut impact = Impact::new([before, &after], changes, &settings.context.datacenter);
+        // The view of the services has only names and tags, so it cannot tell whether an instance has changed.
+        let may_spare = key.selector.local_subject().is_some_and(|it| *it != Subject::Services);
         let has_changed = former_index != Some(index) || !changes.is_empty();
         for mut reader in self.take_readers(key, has_changed, &|it| it.round <= fetch.round) {
             if Some(reader.known) == former_index
                 && reader.known < index
-                && key.selector.local_subject().is_some()
+                && may_spare
                 && reader.read().is_some_and(|read| impact.spares(read, Authorizer::open()))
             {
                 reader.known = index;

@@ -150,12 +150,12 @@ fn a_default_read_sees_a_write_that_the_view_has_not_heard_of() {
 }
 
 #[test]
-fn a_query_wakes_only_when_its_result_changes() {
+fn a_query_keeps_waiting_while_only_instances_change_that_it_leaves_out() {
     for n in [PRIMARY, CLIENT] {
         let mut net = cluster(2);
         let (tagged, list) = (
             watch(&mut net, n, ROOT, "health/service/web?tag=t1"),
-            watch(&mut net, n, ROOT, "catalog/services?wait=30s"),
+            watch(&mut net, n, ROOT, "health/checks/web?filter=t1+in+ServiceTags"),
         );
         register(&mut net, 0, "critical");
         register(&mut net, 2, "passing");
@@ -165,6 +165,73 @@ fn a_query_wakes_only_when_its_result_changes() {
         assert_eq!(answer(&mut net, n, tagged).nodes(), ["h1", "h3"]);
         assert_eq!(answer(&mut net, n, list).0.status, 200);
     }
+}
+
+/// A router reads the details when such a list returns.
+#[test]
+fn a_list_wakes_for_a_change_of_a_row_that_it_stands_for() {
+    let node = |address| json!({"Node": "h0", "Address": address});
+    let instance = |id| {
+        let mut body = node("192.0.2.99");
+        body["Service"] = json!({"ID": id, "Service": "web", "Tags": ["t0"], "Port": 81});
+        body
+    };
+    let checks =
+        ["health/state/any?", "health/state/passing?", "health/node/h0?", "health/checks/web?"];
+    let services = ["catalog/services?", "catalog/services?filter=ServiceName==web"];
+    for (target, body, paths) in [
+        ("catalog/register", instance("web"), [&checks[..], &services].concat()),
+        ("catalog/register", instance("second"), services.to_vec()),
+        ("catalog/register", node("192.0.2.98"), checks.to_vec()),
+        ("kv/a/b", json!(2), vec!["kv/a?keys", "kv/?keys&separator=/"]),
+    ] {
+        let mut net = cluster(1);
+        let token = net.token("p", &format!(r#"{READER} key_prefix "a" {{ policy = "read" }}"#));
+        net.ok(PRIMARY, ROOT, "kv/a/b", &json!(1));
+        let mut waiting = Vec::new();
+        for path in paths {
+            for (n, token) in [(PRIMARY, ROOT), (PRIMARY, &token), (CLIENT, ROOT), (CLIENT, &token)]
+            {
+                waiting.push((path, (n, watch(&mut net, n, token, path))));
+            }
+        }
+        net.ok(PRIMARY, ROOT, target, &body);
+        net.pass(1);
+        waiting.retain(|(_, request)| !net.done.contains_key(request));
+        assert!(waiting.is_empty(), "{body} does not wake {waiting:?}");
+    }
+}
+
+#[test]
+fn a_cached_list_of_checks_wakes_for_an_instance_to_which_only_a_node_check_applies() {
+    let mut net = Net::new();
+    let body = |port| {
+        let check = json!({"Name": "disk", "Status": "passing"});
+        json!({"Node": "h0", "Address": "192.0.2.99", "Service": {"Service": "db", "Port": port}, "Check": check})
+    };
+    net.ok(PRIMARY, ROOT, "catalog/register", &body(1));
+    let id = watch(&mut net, CLIENT, ROOT, "health/state/any?cached");
+    net.ok(PRIMARY, ROOT, "catalog/register", &body(2));
+    net.pass(2);
+    assert!(net.done.contains_key(&(CLIENT, id)));
+}
+
+#[test]
+fn a_list_keeps_waiting_for_a_change_of_a_row_that_its_token_may_not_read() {
+    let mut net = cluster(1);
+    let token = net.token("p", READER);
+    let body = |port| {
+        let check = json!({"Name": "disk", "Status": "passing"});
+        json!({"Node": "h0", "Address": "192.0.2.99", "Service": {"Service": "db", "Port": port}, "Check": check})
+    };
+    net.ok(PRIMARY, ROOT, "catalog/register", &body(1));
+    for path in ["health/state/any?", "health/node/h0?", "catalog/services?", "kv/?keys"] {
+        watch(&mut net, PRIMARY, &token, path);
+    }
+    net.ok(PRIMARY, ROOT, "catalog/register", &body(2));
+    net.ok(PRIMARY, ROOT, "kv/a", &json!(1));
+    net.pass(1);
+    assert!(net.done.is_empty());
 }
 
 #[test]
