@@ -1,8 +1,8 @@
 //! Anti-entropy: makes the catalog follow the services and checks of this agent.
 //!
-//! A round fetches this node's rows, registers the node if it differs, and commits the differences in batches. Only the
-//! leader is sure to read its own writes. Any other agent may find no difference in rows that lag, so it compares what it has
-//! written once more a little later. A follower that lags by more than that has the leader answer in its place.
+//! A round fetches this node's rows, registers the node if it differs, and commits the differences in batches, one [`Stage`]
+//! after another. Only the leader is sure to read its own writes. Any other agent may find no difference in rows that lag, so it
+//! compares what it has written once more a little later. A follower that lags by more than that has the leader answer in its place.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Display;
@@ -15,12 +15,12 @@ use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 use super::push::Pushes;
 use super::task::Purpose;
 use super::timers::Timer;
-use super::withdrawal::Withdrawals;
+use super::withdrawal::{Deputy, Remedy, Withdrawals, has_unreported_node_failure};
 use super::{Agent, ClusterError, Response};
 use crate::acl::Denied;
 use crate::entry::{Change, Deregistration, Registration};
 use crate::http::TokenKind;
-use crate::local::{Item, Local, Source, item_of};
+use crate::local::{Item, Local, Source, Stage, item_of};
 use crate::rpc::{Credential, RpcRequest, RpcResponse};
 use crate::store::{Snapshot, Store};
 
@@ -65,17 +65,33 @@ pub(super) struct AntiEntropy {
 }
 
 impl AntiEntropy {
-    fn is_substitute(&self, at: usize) -> bool {
-        self.round.as_ref().is_some_and(|it| it.substitutes.contains(&at))
+    /// Who sends a change of the round, if it stands in for a refused one.
+    fn deputy(&self, at: usize) -> Option<&Deputy> {
+        self.round.as_ref()?.substitutes.get(&at)
     }
 
-    /// Adds what stands in for a change that ACLs have refused to the round.
-    fn substitute(&mut self, at: usize, local: &Local, store: &Store) {
-        if let Some(round) = &mut self.round
-            && let Some(change) = self.withdrawals.replace(&round.changes[at], local, store)
-        {
-            round.substitutes.insert(round.changes.len());
-            round.changes.push(change);
+    /// Makes up for a change that the catalog has refused, or else keeps services out that it would offer without their node's
+    /// checks. `is_denied`: its token lacks the right.
+    fn on_refusal(&mut self, at: usize, is_denied: bool, rows: (&Local, &Store), now: Instant) {
+        let (Some(round), (local, store)) = (&mut self.round, rows) else { return };
+        let change = &round.changes[at];
+        if round.is_push {
+            // Only a comparison shows what the catalog lacks.
+            round.lacks_node_failure |= Stage::of(change) == Stage::FailingNodeChecks;
+            round.needs_comparison |= !is_denied
+                || matches!(change, Change::Register(refused) if !refused.checks.is_empty());
+            return;
+        }
+        let refused = (change, round.substitutes.get(&at));
+        match is_denied.then(|| self.withdrawals.remedy(refused, local, store, now)).flatten() {
+            Some(Remedy::Send(change, deputy)) => {
+                // It goes before the later stages. Only other substitutes are ahead of it, so no recorded position moves.
+                let at = round.batch.end + round.substitutes.range(round.batch.end..).count();
+                round.substitutes.insert(at, deputy);
+                round.changes.insert(at, change);
+            }
+            Some(Remedy::Wait(until)) => self.next_full = self.next_full.min(until),
+            None => round.lacks_node_failure |= has_unreported_node_failure(change, local, store),
         }
     }
 
@@ -118,8 +134,10 @@ struct Round {
     outstanding: usize,
     /// The changes that were sent with mesh fields.
     with_mesh: BTreeSet<usize>,
-    /// Those that stand in for refused ones, and go with the agent's token.
-    substitutes: BTreeSet<usize>,
+    /// Those that stand in for refused ones, and whose token each goes with.
+    substitutes: BTreeMap<usize, Deputy>,
+    /// The catalog has refused a critical node check of the last batch, so no new service may follow.
+    lacks_node_failure: bool,
     error: Option<ClusterError>,
     was_refused: bool,
 }
@@ -161,11 +179,11 @@ impl Agent {
             return;
         }
         // Any round takes the items along, and a stream of requests must not starve the others.
-        if self.now >= state.next_full || state.is_requested && self.now >= state.paused_until {
+        let is_due = state.is_requested && self.now >= state.paused_until;
+        if self.now >= state.next_full || is_due || state.withdrawals.is_holding() {
             return self.begin_sync();
         }
-        let mut changes = self.local.unconditional_changes(&state.pushes.take());
-        state.withdrawals.hold_back(&mut changes, &self.local);
+        let changes = self.local.unconditional_changes(&state.pushes.take());
         state.round = Some(Round { is_push: true, changes, ..Round::default() });
         self.send_batch();
     }
@@ -217,7 +235,10 @@ impl Agent {
 
     fn register_self(&mut self) {
         match self.own_registration_if_needed() {
-            Ok(Some(change)) => self.submit_own(Purpose::RegisterSelf, RpcRequest::Apply(change)),
+            Ok(Some(mut change)) => {
+                self.local.add_node_failures(&mut change, &self.store());
+                self.submit_own(Purpose::RegisterSelf, RpcRequest::Apply(change));
+            }
             Ok(None) => self.on_registered(Ok(())),
             // Without a leader the catalog is old, and the rival may be this node before its move.
             Err(_) if self.is_server() && self.view.status.leader.is_none() => {
@@ -244,6 +265,7 @@ impl Agent {
         let is_calm =
             !self.local.has_changes() && pushed.is_empty() && self.anti_entropy.blocked.is_empty();
         self.mark_for_verification();
+        self.anti_entropy.withdrawals.release(&mut self.local);
         let Some(round) = &mut self.anti_entropy.round else { return };
         let store = round.rows.take().unwrap_or(store);
         if round.is_full {
@@ -252,7 +274,6 @@ impl Agent {
             self.anti_entropy.accepted.retain(|item| self.local.knows(item));
         }
         round.changes = self.local.take_changes_with(&store, &pushed);
-        self.anti_entropy.withdrawals.hold_back(&mut round.changes, &self.local);
         if round.is_full && !self.anti_entropy.blocked.is_empty() {
             let sent: BTreeSet<_> = round.changes.iter().map(item_of).collect_tree();
             self.anti_entropy.blocked.retain(|item, _| item.is_none() || sent.contains(item));
@@ -261,12 +282,26 @@ impl Agent {
         self.send_batch();
     }
 
-    /// Services come first, and must be in the catalog before the checks that travel alone.
+    /// Sends the next changes of one stage.
     fn send_batch(&mut self) {
+        let store = self.store();
         let Some(round) = &mut self.anti_entropy.round else { return };
+        if std::mem::take(&mut round.lacks_node_failure) {
+            if round.is_push {
+                round.needs_comparison = true;
+                return self.end_sync();
+            }
+            // Substitutes come first among these and are never held back, so they keep their positions.
+            let rest = round.changes.split_off(round.batch.end);
+            round.changes.extend(self.anti_entropy.withdrawals.hold_back(
+                rest,
+                &self.local,
+                &store,
+            ));
+        }
         let rest = &round.changes[round.batch.end..];
         let Some(first) = rest.first() else { return self.end_sync() };
-        let is_alike = |change: &&Change| is_about_service(change) == is_about_service(first);
+        let is_alike = |change: &&Change| Stage::of(change) == Stage::of(first);
         let count = rest.iter().take(IN_FLIGHT).take_while(is_alike).count();
         (round.batch, round.outstanding) = (round.batch.end..round.batch.end + count, count);
         round.batch.clone().for_each(|at| self.send_change(at, false));
@@ -279,8 +314,13 @@ impl Agent {
         };
         let was_accepted =
             item_of(&change).is_some_and(|item| self.anti_entropy.accepted.contains(&item));
-        let credential = match item_of(&change).map(|item| self.local.token_of(&item)) {
-            _ if self.anti_entropy.is_substitute(at) => self.own_credential(),
+        let deputy = self.anti_entropy.deputy(at);
+        let owner = match deputy {
+            Some(Deputy::Service(id)) => Some(Item::Service(id.clone())),
+            Some(Deputy::Agent) | None => item_of(&change),
+        };
+        let credential = match owner.map(|item| self.local.token_of(&item)) {
+            _ if deputy == Some(&Deputy::Agent) => self.own_credential(),
             _ if !is_repeated
                 && self.local.is_own_removal(&change, &self.store(), was_accepted) =>
             {
@@ -377,10 +417,12 @@ impl Agent {
             self.retry_refused();
             self.send_checks_alone(at);
         }
-        if (result.is_ok() || denied.is_some()) && !self.anti_entropy.is_substitute(at) {
-            if denied.as_ref().is_some_and(|it| !it.is_unchecked()) {
-                self.anti_entropy.substitute(at, &self.local, &self.store());
-            }
+        if denied.is_some() || result.as_ref().is_err_and(ClusterError::is_refusal) {
+            let (is_denied, store) =
+                (denied.as_ref().is_some_and(|it| !it.is_unchecked()), self.store());
+            self.anti_entropy.on_refusal(at, is_denied, (&self.local, &store), self.now);
+        }
+        if (result.is_ok() || denied.is_some()) && self.anti_entropy.deputy(at).is_none() {
             item.iter().filter(|_| is_removal).for_each(|item| self.local.end_removal(item));
             self.note_accepted(at, result.is_ok());
             self.note_blocked(item, denied);
@@ -389,7 +431,7 @@ impl Agent {
         match result {
             Err(ClusterError::Denied(_)) => round.was_refused = true,
             Err(error) if !error.is_refusal() => round.error = Some(error),
-            Err(_) if round.is_push => round.needs_comparison = true,
+            Err(_) if round.is_push => {}
             Err(error) => {
                 round.was_refused = true;
                 tracing::warn!(target: "agent", "the catalog refused a service or check of this host: {error}");
@@ -524,14 +566,6 @@ fn describe(item: Option<&Item>) -> String {
         Some(Item::Check(id)) => format!("check {id:?}"),
         None => "this node".to_owned(),
     }
-}
-
-fn is_about_service(change: &Change) -> bool {
-    matches!(
-        change,
-        Change::Register(Registration { service: Some(_), .. })
-            | Change::Deregister(Deregistration { service_id: Some(_), .. })
-    )
 }
 
 /// Logs that anti-entropy reverts a direct edit of the catalog, so that its author can find out why it vanished.

@@ -172,6 +172,12 @@ impl Local {
             .unwrap_or((Secret::default(), Source::Request))
     }
 
+    /// Whether a service check reaches the catalog with the same token as its service.
+    pub(crate) fn has_token_of_service(&self, check: &Check) -> bool {
+        self.token_of(&Item::Check(check.id.clone())).0
+            == self.token_of(&Item::Service(check.service_id.clone())).0
+    }
+
     /// ACLs may hide this node's rows from its agent. From now on a removal is sent even if no row is seen.
     pub(crate) fn expect_hidden_rows(&mut self) {
         if !self.has_acls() {

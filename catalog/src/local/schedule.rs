@@ -4,12 +4,11 @@ use std::fmt;
 
 use uwasa_core::time::Instant;
 
-use super::definition::CheckKind;
 use super::spec::CheckSpec;
-use super::state::{LocalCheck, Source, nanos};
+use super::state::{Failure, LocalCheck, Source, nanos};
 use super::table::Timer;
 use super::{Item, Local};
-use crate::entry::{CRITICAL, Check, PASSING};
+use crate::entry::{CRITICAL, PASSING};
 use crate::store::Store;
 
 /// How often aliases of other nodes are evaluated.
@@ -151,16 +150,9 @@ impl Local {
         self.notices.insert(Item::Service(service.clone()), Notice::Reaped { service, check });
     }
 
-    /// This check, if a result has made it critical. Checks also begin so, and an alias also fails for want of a token.
-    pub(crate) fn failed_check(&self, id: &str) -> Option<&Check> {
-        self.checks
-            .get(id)
-            .filter(|it| {
-                !matches!(it.spec.definition.way, CheckKind::Alias { .. })
-                    && it.is_announced
-                    && it.check.status == CRITICAL
-            })
-            .map(|it| &it.check)
+    /// Whether a result has made this check critical, and whether that has lasted.
+    pub(crate) fn failure(&self, id: &str, now: Instant) -> Option<Failure> {
+        self.checks.get(id)?.failure(now)
     }
 
     /// Whether the result of a run is still wanted. If not, the run may be cancelled.

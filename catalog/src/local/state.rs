@@ -1,6 +1,6 @@
 //! The state of one local check: how results become its status.
 
-use uwasa_core::time::Instant;
+use uwasa_core::time::{Instant, SECOND};
 
 use super::definition::CheckKind;
 use super::spec::CheckSpec;
@@ -8,6 +8,18 @@ use crate::entry::{CRITICAL, Check, PASSING, WARNING};
 
 /// The type of a maintenance check, and the status of a service that has one.
 pub(super) const MAINTENANCE: &str = "maintenance";
+
+/// A failure has lasted when the check has been critical this long, and so many probes in a row have failed.
+const LASTING_FAILURE: u64 = 30 * SECOND;
+const LASTING_PROBES: i64 = 3;
+
+/// Whether a check has been critical for long enough to justify a step that cannot be undone.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Failure {
+    Lasting,
+    /// It will not have lasted before this time.
+    RecentUntil(Instant),
+}
 
 /// Where a definition comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -108,6 +120,23 @@ impl LocalCheck {
     /// Whether this is a TTL check, and not a maintenance check.
     pub(super) fn has_ttl(&self) -> bool {
         self.spec.definition.way == CheckKind::Ttl && !self.is_maintenance()
+    }
+
+    /// `None` unless a result has made it critical. Checks also begin so, and an alias also fails for want of a token.
+    pub(super) fn failure(&self, now: Instant) -> Option<Failure> {
+        let definition = &self.spec.definition;
+        let is_alias = matches!(definition.way, CheckKind::Alias { .. });
+        let since = self.critical_since.filter(|_| self.is_announced && !is_alias)?;
+        let mut lasts_at = since.plus_nanos(LASTING_FAILURE);
+        if self.has_ttl() && self.due == Instant::MAX {
+            // An expired TTL is one missed report. The next one is due a TTL later.
+            lasts_at = lasts_at.max(since.plus_nanos(nanos(definition.ttl)));
+        } else if !self.has_ttl() && self.bad < LASTING_PROBES {
+            let further = definition.interval.saturating_mul(LASTING_PROBES - 1 - self.bad);
+            let last_probe = self.due.plus_nanos(nanos(further));
+            lasts_at = lasts_at.max(last_probe.max(now).plus_nanos(SECOND));
+        }
+        Some(if lasts_at <= now { Failure::Lasting } else { Failure::RecentUntil(lasts_at) })
     }
 
     /// Sets the status directly. Returns whether it changed.

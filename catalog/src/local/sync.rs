@@ -1,11 +1,12 @@
 //! Anti-entropy: brings the catalog in line with the agent's local state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::state::LocalCheck;
-use super::{Item, Local, Source};
+use super::{Item, Local, Source, Stage};
 use crate::entry::{
-    Change, Check, Deregistration, Listeners, LocalDetails, Node, Registration, Service, Timing,
+    CRITICAL, Change, Check, Deregistration, Listeners, LocalDetails, Node, PASSING, Registration,
+    Service, Timing,
 };
 use crate::store::{ServiceRow, Store};
 
@@ -38,7 +39,7 @@ impl Local {
     }
 
     /// Takes the changes that bring the catalog up to date: one per service with its checks, and batches for the node
-    /// checks. They are independent, so one that fails holds up no other.
+    /// checks. Applied in this order, they never make the catalog offer an instance that is unhealthy here.
     pub fn take_changes(&mut self, store: &Store) -> Vec<Change> {
         self.take_changes_with(store, &BTreeSet::new())
     }
@@ -76,12 +77,12 @@ impl Local {
 
     fn changes(
         &mut self,
-        mut unsynced: BTreeSet<Item>,
+        unsynced: BTreeSet<Item>,
         store: &Store,
         pushed: &BTreeSet<Item>,
     ) -> Vec<Change> {
-        let mut changes = Vec::new();
-        let mut sent = BTreeSet::new();
+        let (mut changes, mut unsynced_checks) = (Vec::new(), BTreeSet::new());
+        let (mut sent, mut adds_service) = (BTreeSet::new(), false);
         for item in &unsynced {
             let Item::Service(id) = item else { continue };
             let row = store.services().get(&self.node, id).filter(|_| !pushed.contains(item));
@@ -102,58 +103,89 @@ impl Local {
             own.is_new = false;
             let service = own.service.clone();
             if row.is_none_or(|row| row.service != service || !self.has_listeners_of(row, store)) {
-                let token = self.token_of(item).0;
-                let checks = self
-                    .checks_of(id)
-                    .filter(|it| self.token_of(&Item::Check(it.id.clone())).0 == token);
-                let checks: Vec<Check> = checks.cloned().collect();
-                sent.extend(checks.iter().map(|check| check.id.clone()));
+                adds_service |= row.is_none();
+                let mut checks = Vec::new();
+                for check in self.checks_of(id) {
+                    if self.has_token_of_service(check) {
+                        sent.insert(Item::Check(check.id.clone()));
+                        checks.push(check.clone());
+                    } else if check.status != PASSING && self.may_lend_token(check, store) {
+                        // The service would be offered until this check follows with its own token.
+                        unsynced_checks.insert(Item::Check(check.id.clone()));
+                        checks.push(check.clone());
+                    }
+                }
                 changes.push(self.registration(Some(service), checks));
             }
         }
-        unsynced.retain(|item| matches!(item, Item::Check(id) if !sent.contains(id)));
-        changes.extend(self.check_changes(unsynced, store, pushed));
-        changes
+        // The rows may be older than a removal of this node, so these checks are written even if the rows have them.
+        let failing = self.checks_of("").filter(|check| adds_service && check.status != PASSING);
+        let mut forced = BTreeSet::from_iter(failing.map(|check| Item::Check(check.id.clone())));
+        unsynced_checks.extend(unsynced.into_iter().chain(forced.iter().cloned()));
+        unsynced_checks.retain(|item| !sent.contains(item));
+        forced.extend(pushed.iter().cloned());
+        let (mut first, rest) = self.check_changes(unsynced_checks, store, &forced);
+        changes.extend(rest);
+        changes.sort_by_key(Stage::of);
+        first.append(&mut changes);
+        first
     }
 
-    /// The changes for checks that do not travel with their service.
+    /// Whether a check may travel with its service's token. That token must not replace the check of another service.
+    fn may_lend_token(&self, check: &Check, store: &Store) -> bool {
+        let row = store.checks().get(&self.node, &check.id);
+        row.is_none_or(|row| row.check.service_id == check.service_id)
+    }
+
+    /// Adds the critical node checks that the catalog lacks to a server's registration of its service `consul`.
+    pub(crate) fn add_node_failures(&self, change: &mut Change, store: &Store) {
+        let Change::Register(Registration { service: Some(_), checks, .. }) = change else {
+            return;
+        };
+        let failed = self.checks_of("").filter(|check| check.status == CRITICAL);
+        let missing = failed.filter(|check| store.checks().get(&self.node, &check.id).is_none());
+        checks.splice(..0, missing.cloned());
+    }
+
+    /// The changes for checks that do not travel with their service: those that precede the services, and the others.
     fn check_changes(
         &self,
         unsynced: BTreeSet<Item>,
         store: &Store,
-        pushed: &BTreeSet<Item>,
-    ) -> Vec<Change> {
-        let mut changes = Vec::new();
-        let mut of_node = std::collections::BTreeMap::<_, Vec<_>>::new();
+        forced: &BTreeSet<Item>,
+    ) -> (Vec<Change>, Vec<Change>) {
+        let (mut first, mut rest) = (Vec::new(), Vec::new());
+        let mut of_node = BTreeMap::<_, Vec<_>>::new();
         for item in unsynced {
             let Item::Check(id) = item.clone() else { continue };
-            let (row, is_pushed) = (store.checks().get(&self.node, &id), pushed.contains(&item));
+            let (row, is_forced) = (store.checks().get(&self.node, &id), forced.contains(&item));
             match self.checks.get(&id) {
-                Some(LocalCheck { check, .. }) if is_pushed || !self.is_synced(check, store) => {
+                Some(LocalCheck { check, .. }) if is_forced || !self.is_synced(check, store) => {
                     if check.service_id.is_empty() {
                         let (token, source) = self.token_of(&item);
-                        of_node
-                            .entry((token, source == Source::File && self.removed.is_some()))
-                            .or_default()
-                            .push(check);
+                        let is_of_file = source == Source::File && self.removed.is_some();
+                        // A new row takes nothing away, so even one that passes is known before the services are.
+                        let is_first = check.status != PASSING || row.is_none();
+                        of_node.entry((is_first, token, is_of_file)).or_default().push(check);
                     } else {
-                        changes.push(self.registration(None, vec![check.clone()]));
+                        rest.push(self.registration(None, vec![check.clone()]));
                     }
                 }
                 Some(_) => {}
                 // Deregistering a service also removes its checks.
-                None if is_pushed
+                None if is_forced
                     || row.map_or(self.is_removed(&item), |row| self.stays(&row.check)) =>
                 {
-                    changes.push(self.deregistration(None, Some(id)));
+                    rest.push(self.deregistration(None, Some(id)));
                 }
                 None => {}
             }
         }
-        changes.extend(
-            of_node.into_values().flat_map(batches).map(|checks| self.registration(None, checks)),
-        );
-        changes
+        for ((is_first, ..), checks) in of_node {
+            let changes = batches(checks).into_iter().map(|checks| self.registration(None, checks));
+            if is_first { &mut first } else { &mut rest }.extend(changes);
+        }
+        (first, rest)
     }
 
     /// The listeners that the catalog is to have for a service.

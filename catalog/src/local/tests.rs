@@ -1,5 +1,6 @@
 //! Anti-entropy and the reaping of critical services, in virtual time.
 
+mod order;
 mod persistence;
 mod scheduling;
 mod specs;

@@ -175,3 +175,27 @@ fn of_two_checks_with_one_id_in_a_service_the_later_inherits_nothing() {
     local.submit(registration(json!({"Name": "web", "Checks": checks})), at(0)).unwrap();
     assert_eq!((notices(&mut local).len(), status(&local, "c")), (1, CRITICAL));
 }
+
+#[test]
+fn a_failure_lasts_only_after_half_a_minute_and_three_probes_or_a_second_ttl() {
+    for (check, seconds) in [
+        (json!({"TCP": "a:1", "Interval": "1s"}), 30),
+        (json!({"TCP": "a:1", "Interval": "1m"}), 120),
+        (json!({"TTL": "5s"}), 30),
+        (json!({"TTL": "2m"}), 120),
+    ] {
+        let (mut local, store, mut check) = (empty(), Store::default(), check);
+        check["Status"] = PASSING.into();
+        local
+            .load_files(vec![spec(json!({"Name": "s", "Check": check}))], Vec::new(), true, at(0))
+            .unwrap();
+        let failures = Vec::from_iter((0..300).filter_map(|second| {
+            for job in local.take_due(&store, at(second)) {
+                local.finish(&job, CRITICAL, String::new(), at(second));
+            }
+            local.failure("service:s", at(second))
+        }));
+        let first = failures.iter().position(|it| *it == Failure::Lasting);
+        assert_eq!(first, Some(seconds), "{check}");
+    }
+}

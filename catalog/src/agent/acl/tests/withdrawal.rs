@@ -4,9 +4,11 @@ use serde_json::{Value, json};
 
 use super::WEB;
 use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT};
+use crate::http::TokenKind;
 
 const SERVICE: &str = "agent/service/register";
 const CHECK: &str = "agent/check/register";
+const NODE: &str = r#"node "n1" { policy = "write" }"#;
 
 fn report(net: &mut Net, verb: &str) {
     net.ok(CLIENT, ROOT, &format!("agent/check/{verb}/c"), &Value::Null);
@@ -17,31 +19,138 @@ fn is_listed(net: &mut Net, id: &str) -> bool {
     net.agent(PRIMARY).view.store.services().get("n1", id).is_some()
 }
 
+/// The status of the check `c` in the catalog.
+fn status(net: &mut Net) -> Option<String> {
+    net.agent(PRIMARY).view.store.checks().get("n1", "c").map(|row| row.check.status.clone())
+}
+
+/// A service with the passing check `c`, whose token `app` has just lost its rights. The service has that token too, or ROOT.
+fn revoked(has_one_token: bool) -> Net {
+    let mut net = Net::new();
+    let token = net.token("app", WEB);
+    net.ok(CLIENT, if has_one_token { &token } else { ROOT }, SERVICE, &json!({"Name": "web"}));
+    let check = json!({"Name": "c", "ServiceID": "web", "TTL": "1h", "Status": "passing"});
+    net.ok(CLIENT, &token, CHECK, &check);
+    net.pass(2);
+    net.set_rules("app", "");
+    net
+}
+
 #[test]
-fn a_service_whose_check_cannot_be_written_is_listed_until_that_fails() {
-    for has_one_token in [true, false] {
-        let mut net = Net::new();
-        let token = net.token("app", WEB);
-        net.ok(CLIENT, if has_one_token { &token } else { ROOT }, SERVICE, &json!({"Name": "web"}));
-        let check = json!({"Name": "c", "ServiceID": "web", "TTL": "1h", "Status": "passing"});
-        net.ok(CLIENT, &token, CHECK, &check);
-        net.pass(2);
-        net.set_rules("app", "");
-        report(&mut net, "warn");
-        assert!(is_listed(&mut net, "web"));
+fn a_service_whose_check_cannot_be_written_is_listed_until_its_failure_has_lasted() {
+    let mut net = revoked(true);
+    report(&mut net, "warn");
+    net.pass(70);
+    report(&mut net, "fail");
+    net.pass(27);
+    assert!(is_listed(&mut net, "web"));
+    net.pass(2);
+    assert!(!is_listed(&mut net, "web"));
+    let index = net.agent(PRIMARY).view.store.index();
+    net.pass(130);
+    assert!(!is_listed(&mut net, "web") && net.agent(CLIENT).blocked().count() > 0);
+    assert!(net.agent(PRIMARY).view.store.services().index_of("web") <= index, "it has flapped");
+    net.set_rules("app", WEB);
+    report(&mut net, "pass");
+    net.pass(65);
+    assert!(is_listed(&mut net, "web"));
+}
+
+#[test]
+fn short_failures_do_not_add_up_to_a_removal() {
+    let mut net = revoked(true);
+    for _ in 0..5 {
         report(&mut net, "fail");
-        let index = net.agent(PRIMARY).view.store.index();
-        net.pass(130);
-        assert!(!is_listed(&mut net, "web") && net.agent(CLIENT).blocked().count() > 0);
-        assert!(
-            net.agent(PRIMARY).view.store.services().index_of("web") <= index,
-            "it has flapped"
-        );
-        net.set_rules("app", WEB);
+        net.pass(20);
         report(&mut net, "pass");
-        net.pass(65);
-        assert!(is_listed(&mut net, "web"));
     }
+    net.pass(70);
+    assert!(is_listed(&mut net, "web"));
+}
+
+#[test]
+fn the_token_of_a_service_reports_a_check_whose_own_token_is_refused() {
+    let mut net = revoked(false);
+    for (verb, expected) in [("fail", "critical"), ("pass", "passing")] {
+        report(&mut net, verb);
+        assert_eq!(status(&mut net).as_deref(), Some(expected));
+        net.pass(70);
+        assert_eq!(status(&mut net).as_deref(), Some(expected));
+    }
+}
+
+#[test]
+fn a_service_is_removed_if_neither_its_token_nor_that_of_its_check_can_report_a_failure() {
+    let mut net = Net::new();
+    let [own, other] = ["own", "other"].map(|name| net.token(name, WEB));
+    net.ok(CLIENT, &own, SERVICE, &json!({"Name": "web"}));
+    net.ok(
+        CLIENT,
+        &other,
+        CHECK,
+        &json!({"Name": "c", "ServiceID": "web", "TTL": "1h", "Status": "passing"}),
+    );
+    net.pass(2);
+    ["own", "other"].iter().for_each(|name| net.set_rules(name, ""));
+    report(&mut net, "fail");
+    assert!(is_listed(&mut net, "web"));
+    net.pass(30);
+    assert!(!is_listed(&mut net, "web"));
+}
+
+/// A service and the critical check `c`, whose token is refused. The catalog has just lost their node.
+fn lost_node(service_id: &str) -> Net {
+    let mut net = Net::new();
+    let token = net.token("app", &format!("{WEB} {NODE}"));
+    net.ok(CLIENT, ROOT, SERVICE, &json!({"Name": "web"}));
+    net.ok(CLIENT, &token, CHECK, &json!({"Name": "c", "ServiceID": service_id, "TTL": "1h"}));
+    net.pass(5);
+    net.set_rules("app", "");
+    net.ok(PRIMARY, ROOT, "catalog/deregister", &json!({"Node": "n1"}));
+    net
+}
+
+#[test]
+fn a_service_returns_no_sooner_than_a_critical_check_whose_token_is_refused() {
+    for service_id in ["", "web"] {
+        let mut net = lost_node(service_id);
+        net.pass(65);
+        let store = &net.agent(PRIMARY).view.store;
+        let check = store.checks().get("n1", "c").unwrap();
+        assert!(check.create_index <= store.services().get("n1", "web").unwrap().create_index);
+        report(&mut net, "pass");
+        assert_eq!(status(&mut net).as_deref(), Some("passing"));
+    }
+}
+
+#[test]
+fn services_stay_out_while_no_token_may_write_a_critical_node_check() {
+    let mut net = lost_node("");
+    let weak =
+        net.token("weak", r#"node "n1" { policy = "read" } service_prefix "" { policy = "read" }"#);
+    let now = net.now;
+    net.agent(CLIENT).set_tokens([(TokenKind::Agent, weak.as_str().into())].into(), now);
+    net.ok(PRIMARY, ROOT, "catalog/register", &json!({"Node": "n1", "Address": "192.0.2.1"}));
+    net.pass(130);
+    assert!(!is_listed(&mut net, "web"));
+    report(&mut net, "pass");
+    assert!(is_listed(&mut net, "web"));
+}
+
+#[test]
+fn a_service_that_is_held_back_and_hidden_from_its_agent_still_reports_its_failure() {
+    let mut net = Net::new();
+    let [token, blind] = [("app", NODE), ("blind", "")].map(|(name, rules)| net.token(name, rules));
+    let check = json!({"CheckID": "c", "TTL": "1h", "Status": "passing"});
+    net.ok(CLIENT, ROOT, SERVICE, &json!({"Name": "web", "Check": check}));
+    net.ok(CLIENT, &token, CHECK, &json!({"Name": "disk", "TTL": "1h"}));
+    net.pass(5);
+    net.set_rules("app", "");
+    let now = net.now;
+    net.agent(CLIENT).set_tokens([(TokenKind::Agent, blind.as_str().into())].into(), now);
+    net.pass(5);
+    report(&mut net, "fail");
+    assert_eq!(status(&mut net).as_deref(), Some("critical"));
 }
 
 #[test]
@@ -81,7 +190,7 @@ fn a_check_without_a_result_removes_nothing() {
 #[test]
 fn the_agent_reports_a_node_check_whose_token_is_refused() {
     let mut net = Net::new();
-    let token = net.token("app", r#"node "n1" { policy = "write" }"#);
+    let token = net.token("app", NODE);
     net.ok(CLIENT, &token, CHECK, &json!({"Name": "c", "TTL": "1h", "Status": "passing"}));
     net.pass(2);
     net.set_rules("app", "");
@@ -101,6 +210,6 @@ fn an_alias_that_may_no_longer_read_its_target_removes_nothing() {
     net.ok(CLIENT, &token, SERVICE, &json!({"Name": "web", "Check": {"AliasNode": "n0"}}));
     net.pass(5);
     net.set_rules("app", "");
-    net.pass(10);
+    net.pass(70);
     assert!(is_listed(&mut net, "web") && net.agent(CLIENT).blocked().count() == 1);
 }

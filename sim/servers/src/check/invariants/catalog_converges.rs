@@ -1,5 +1,6 @@
 //! The catalog converges to what the agents hold (anti-entropy), and `serfHealth` to what the leader's gossip says. A request
-//! that changes an agent's services waits for the catalog.
+//! that changes an agent's services waits for the catalog. An instance in maintenance does not return to the catalog
+//! before its maintenance does.
 
 mod node;
 
@@ -163,6 +164,27 @@ impl Checker {
         }
     }
 
+    /// The catalog has begun to offer an instance.
+    fn check_offer(
+        &self,
+        at: Nanos,
+        (service, host): (u32, NodeIndex),
+        truth: &Truth,
+        finding: &mut Finding,
+    ) {
+        let Some(node) = self.nodes.get(&host) else { return };
+        let service = truth.plan.services[service as usize].name.as_str();
+        let maintenance = ["", service].map(|it| Item::Check(maintenance_id(it)));
+        if let Some(item) = maintenance.iter().find(|it| node.owes(it)) {
+            finding.violate(at, || {
+                let (name, item) = (truth.name(host), item_name(item));
+                format!(
+                    "the catalog offers {service} on {name} before its agent has restored {item}"
+                )
+            });
+        }
+    }
+
     fn check_answer(
         &mut self,
         moment: Moment,
@@ -228,6 +250,11 @@ impl ClusterChecker for Checker {
                     finding.exercise();
                 }
             }
+            ServerFact::Listed {
+                service,
+                host,
+                health: Some(Health::Passing | Health::Warning),
+            } => self.check_offer(at, (service, host), truth, finding),
             ServerFact::SerfHealth { host, health } => {
                 finding.exercise();
                 let it = self.members.entry(host).or_default();
@@ -317,6 +344,24 @@ mod tests {
         let mut stand = registered();
         assert_eq!(stand.observe(10, 0, &stored(None)).tick(76).first(), "");
         assert!(stand.tick(77).first().contains("but not registered in the catalog"));
+    }
+
+    #[test]
+    fn an_instance_must_not_return_before_the_maintenance_of_its_node() {
+        let item = || Item::Check(maintenance_id(""));
+        let local = |step| ServerFact::Local { clock: 0, step };
+        let check = |health| ServerFact::Stored { host: 3, item: item(), health };
+        let verdict = |health| {
+            let mut stand = Stand::of("catalog_converges", "service = [{ name = 'web' }]");
+            stand.observe(1, 3, &local(LocalStep::Holds(item(), Some(Health::Critical))));
+            stand.observe(1, 0, &check(Some(Health::Critical))).observe(2, 0, &check(None));
+            stand.observe(3, 3, &local(LocalStep::Started(Health::Passing, 0)));
+            stand.observe(4, 0, &ServerFact::Listed { service: 0, host: 3, health }).first()
+        };
+        assert_eq!(verdict(Some(Health::Critical)), "");
+        assert!(
+            verdict(PASSING).ends_with("before its agent has restored check _node_maintenance")
+        );
     }
 
     #[test]

@@ -189,6 +189,25 @@ fn a_registration_brings_back_a_node_that_the_catalog_has_lost() {
 }
 
 #[test]
+fn a_registration_does_not_overtake_the_maintenance_of_a_node_that_the_catalog_has_lost() {
+    for is_node_back in [false, true] {
+        let (mut world, leader) = cluster(1);
+        put(&mut world, CLIENT, "/v1/agent/maintenance?enable=true", "");
+        put(&mut world, leader, "/v1/catalog/deregister", r#"{"Node":"n3"}"#);
+        if is_node_back {
+            put(&mut world, leader, "/v1/catalog/register", r#"{"Node":"n3","Address":"a"}"#);
+        }
+        put(&mut world, CLIENT, "/v1/agent/service/register", r#"{"Name":"web"}"#);
+        let store = world.replica(leader).store();
+        let maintenance = store.checks().get("n3", "_node_maintenance").expect("a check");
+        assert!(
+            maintenance.create_index
+                < store.services().get("n3", "web").expect("a row").create_index
+        );
+    }
+}
+
+#[test]
 fn only_the_first_registration_waits_for_servers_without_a_quorum() {
     let (mut world, _) = cluster(1);
     (0..3).for_each(|server| world.hang(server, 10 * SECOND));

@@ -24,6 +24,8 @@ pub(super) struct Row {
     pub(super) held_at: Nanos,
     pub(super) stored_at: Option<Nanos>,
     held_before: Option<Health>,
+    /// When the catalog lost it, if the agent has held it ever since and the catalog still lacks it.
+    lost_at: Option<Nanos>,
 }
 
 #[derive(Debug, Default)]
@@ -53,6 +55,7 @@ impl Node {
     pub(super) fn hold(&mut self, at: Nanos, item: &Item, health: Option<Health>) {
         let row = self.rows.entry(item.clone()).or_default();
         (row.held_before, row.held, row.held_at) = (row.held, health, at);
+        row.lost_at.take_if(|_| health.is_none());
         if row.stored == health {
             self.differing.remove(item);
         } else {
@@ -73,6 +76,7 @@ impl Node {
     ) -> bool {
         let row = self.rows.entry(item.clone()).or_default();
         (row.stored, row.stored_at) = (health, Some(at));
+        row.lost_at = (health.is_none() && row.held.is_some()).then_some(at);
         let led = led.map_or(Nanos::MAX, |led| led.max(self.stalled_at));
         let is_proven = self.proof.is_some_and(|(made, _)| made >= led);
         if row.held == health {
@@ -98,6 +102,12 @@ impl Node {
         if self.differing.keys().any(|item| self.rows[item].held.is_none()) {
             self.drifted = Some(at);
         }
+    }
+
+    /// Whether the agent has had to restore this row from its start on. A later loss may meet a write that is under way.
+    pub(super) fn owes(&self, item: &Item) -> bool {
+        let lost_at = self.rows.get(item).and_then(|row| row.lost_at);
+        !self.was_edited && lost_at.is_some_and(|at| at <= self.started_at)
     }
 
     pub(super) fn agrees(&self) -> bool {
