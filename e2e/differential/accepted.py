@@ -29,6 +29,16 @@ ACCEPTED: dict[str, str] = {
     r"^read \w+ GET catalog/services\?node-meta.*\(reader\) at ": "the metadata of a hidden node selects nothing",
     r'"NodeChecks": \[\].*"Checks": \["': "1.8.7 drops Checks beside empty NodeChecks",
 }
+# Patterns for "READ after CASE" in wake_ups.py, and why ours need not return although Consul does.
+NEEDLESS_WAKE_UPS: dict[str, str] = {
+    r"^\S*node-meta=env:dev after agent's": "the read leaves out the agent's node",
+    r"^\S*filter=ServiceName==web after .*(: node maintenance|: disk |with a node check|without checks)": (
+        "the filter leaves out the checks of nodes"
+    ),
+    r"^\S*(filter=ServiceName==web|checks/web) after catalog's .*: second instance": (
+        "the new instance has no check, and 1.8.7 rewrites that of the first"
+    ),
+}
 # Fields that only one of the two releases has, or that name the build.
 SKIPPED_FIELDS = {"ContentHash", "Interval", "Timeout", "What"}
 
@@ -37,8 +47,14 @@ def has_twins(ids: Json) -> bool:
     return len(set(map(str.lower, ids))) < len(ids)
 
 
-def explain(difference: Difference, write: Call, nodes: Json, ask: Callable[[Call], Json]) -> str | None:
-    """The reason for a listed difference. `write` is the last operation, `nodes` are from before it, and `ask` reads ours."""
+def explain(
+    difference: Difference, write: Call, nodes: Json, has_changed_rows: bool, ask: Callable[[Call], Json]
+) -> str | None:
+    """The reason for a listed difference.
+
+    `write` is the last operation, `nodes` are from before it, `has_changed_rows` says whether it has changed a node or
+    an instance, and `ask` reads ours.
+    """
 
     def get(path: str) -> Json:
         return ask(Call("client", "GET", path))
@@ -48,6 +64,8 @@ def explain(difference: Difference, write: Call, nodes: Json, ask: Callable[[Cal
 
     if reason := next((why for pattern, why in ACCEPTED.items() if shows(pattern)), None):
         return reason
+    if has_changed_rows and shows(r"^wake \w+ GET (health/(state|checks|node)/|catalog/services).* at without a change"):
+        return "consistency.md: a list wakes for the instances and nodes that it stands for"
     sent = json.dumps(write.body)
     if shows(r"^state server") and any(has_twins(get(f"agent/{it}")) for it in ("services", "checks")):
         return "an agent's IDs that differ only in case stay apart"

@@ -62,17 +62,28 @@ def read_name(data: bytes, at: int) -> tuple[str, int]:
     return f"{data[at + 1 : end].decode().lower()}.{rest}", after
 
 
-def resolve(address: str, name: str, kind: str) -> tuple[int, dict[str, list[str]]]:
-    """The response code, and the distinct records by section and type."""
+def exchange(address: str, name: str, kind: str, transport: str) -> bytes:
+    """The answer to a question. `transport` is "tcp", "udp" without EDNS, or the EDNS size."""
     labels = b"".join(bytes([len(part)]) + part.encode() for part in name.split("."))
-    question = struct.pack(">6H", 1, 0x100, 1, 0, 0, 1) + labels + struct.pack(">x2H", DNS_TYPES[kind], 1)
+    edns = struct.pack(">x2H6x", 41, int(transport)) if transport.isdigit() else b""
+    head = struct.pack(">6H", 1, 0x100, 1, 0, 0, bool(edns))
+    question = head + labels + struct.pack(">x2H", DNS_TYPES[kind], 1) + edns
+    if transport == "tcp":
+        with socket.create_connection((address, 8600), timeout=30) as tcp, tcp.makefile("rb") as stream:
+            tcp.sendall(struct.pack(">H", len(question)) + question)
+            return stream.read(int.from_bytes(stream.read(2), "big"))
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
         udp.settimeout(30)
-        udp.sendto(question + struct.pack(">x2H6x", 41, 8192), (address, 8600))
-        data = udp.recv(65535)
+        udp.sendto(question, (address, 8600))
+        return udp.recv(65535)
+
+
+def resolve(address: str, name: str, kind: str) -> tuple[int, dict[str, list[str]]]:
+    """The response code, and the distinct records by section and type."""
+    data = exchange(address, name, kind, "8192")
     answers, authorities, additions = struct.unpack_from(">3H", data, 6)
     records: dict[str, set[str]] = {}
-    at, types = len(question), {number: it for it, number in DNS_TYPES.items()}
+    at, types = read_name(data, 12)[1] + 4, {number: it for it, number in DNS_TYPES.items()}
     for section in ["answer"] * answers + ["authority"] * authorities + ["extra"] * additions:
         owner, at = read_name(data, at)
         number, _, ttl, length = struct.unpack_from(">2HIH", data, at)
@@ -102,10 +113,11 @@ def until(test: Callable[[], object], seconds: float) -> bool:
 
 
 class Cluster:
-    """A server and a client of one program."""
+    """A server and a client, of one program unless the client is given its own."""
 
-    def __init__(self, program: Path, number: int) -> None:
-        self.program, self.network = program, f"127.0.{number}."
+    def __init__(self, program: Path, number: int, client: Path | None = None) -> None:
+        self.programs, self.network = {"server": program, "client": client or program}, f"127.0.{number}."
+        self.tested_agents = ("client",) if client else ("server", "client")
         self.addresses = {"server": self.network + "1", "client": self.network + "2"}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.connections: dict[str, Connection] = {}
@@ -143,7 +155,7 @@ class Cluster:
             },
         }
         Path(f"{address}.json").write_text(json.dumps(config))
-        command = [str(self.program), "agent", f"-config-file={address}.json"]
+        command = [str(self.programs[agent]), "agent", f"-config-file={address}.json"]
         self.processes[agent] = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.STDOUT)
 
         def is_ready() -> bool:
@@ -154,7 +166,12 @@ class Cluster:
             return "lan_ipv4" in str(self.ask(Call(agent, "GET", f"catalog/node/{agent}")).body)
 
         if not until(is_ready, 90):
-            sys.exit(f"the {agent} of {self.program} does not start")
+            sys.exit(f"the {agent} of {self.programs[agent]} does not start")
+
+    def stop(self) -> None:
+        for process in self.processes.values():
+            process.kill()
+            process.wait()
 
     def fill(self, text: str) -> str:
         """Replaces the placeholders of a call."""

@@ -51,11 +51,15 @@ class Tester:
         self.clusters = [ours, theirs] if theirs else [ours]
         self.counts: Counter[str] = Counter()
 
-    def is_accepted(self, difference: Difference, write: Call, nodes: Json) -> bool:
-        reason = explain(difference, write, nodes, lambda call: self.ours.ask(call).body)
+    def is_accepted(self, difference: Difference, write: Call, nodes: Json, has_changed_rows: bool) -> bool:
+        reason = explain(difference, write, nodes, has_changed_rows, lambda call: self.ours.ask(call).body)
         if reason:
             self.counts[f"left out: {reason}"] += 1
         return bool(reason)
+
+    def row_indexes(self) -> list[int]:
+        """The indexes of ours that rise exactly when a node or an instance changes."""
+        return [self.ours.ask(Call("server", "GET", f"catalog/{it}")).index for it in ("nodes", "services")]
 
     def compare(self, kind: str, calls: Sequence[Call]) -> list[list[Difference]]:
         """The differences for each call."""
@@ -130,6 +134,7 @@ class Tester:
                 for cluster in self.clusters:
                     cluster.old_index = cluster.top_index
                 nodes = self.ours.ask(Call("server", "GET", "catalog/nodes")).body
+                indexes = self.row_indexes()
                 written, was_checked = self.compare("write", [step.write])[0], step.is_checked
                 if not step.is_checked:
                     for watcher in watchers:
@@ -145,14 +150,16 @@ class Tester:
                     batches += self.compare("read", step.reads)
                 for group in [] if parted else list(groups):
                     batches.append(self.check_watchers(group))
-                    if batches[-1]:
+                    # An outdated watcher would differ after every further step, but one that woke for nothing is current.
+                    if any(it.place != "without a change" for it in batches[-1]):
                         groups.remove(group)
                 for call in list(cached):
                     batches.append(self.lag(self.ours, call, partial(self.ours.ask, call)))
                     if batches[-1]:
                         cached.remove(call)
+                context = step.write, nodes, indexes != self.row_indexes()
                 for batch in batches:
-                    if first := next((it for it in batch if not self.is_accepted(it, step.write, nodes)), None):
+                    if first := next((it for it in batch if not self.is_accepted(it, *context)), None):
                         yield count, first
                 if parted:
                     return
