@@ -30,10 +30,9 @@ const DIFFERENT: [(&str, &str); 8] = [
     ("definition/alias", "the original's alias without a service counts itself and never passes"),
     ("definition/bom", "a byte-order mark is no part of a file's text: the original refuses it"),
     ("definition/port-range", "70000 is no port: the original registers it"),
-    ("many/edns1232-SRV", WHOLE_PAIRS),
-    ("truncate/edns1232-SRV", WHOLE_PAIRS),
+    ("base/twice-SRV", "the address of a target stands once, however many instances it has"),
+    ("limits/udp-SRV", "all five instances of `udp_answer_limit` fit: the original sends four"),
 ];
-const WHOLE_PAIRS: &str = "an instance comes with the address of its target, or not at all";
 
 /// How many scenarios run at once. They mostly wait.
 const AT_ONCE: usize = 6;
