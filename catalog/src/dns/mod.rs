@@ -323,6 +323,7 @@ pub(crate) fn answer_in(
         rng,
         capacity: budget.capacity(),
         locations: budget.locations(),
+        bytes_max: budget.bytes_max,
         cost: 0,
     };
     Some(match NameKind::new(query.name(), settings) {

@@ -15,9 +15,9 @@ const DATAGRAM_BYTES_MAX: usize = 65_507;
 /// Most instances that a client without a larger EDNS size gets, whatever `udp_answer_limit` says.
 const PLAIN_RECORDS_MAX: usize = 8;
 /// The size of an A record with a compressed name.
-const RECORD_BYTES_MIN: usize = 16;
+pub(super) const RECORD_BYTES_MIN: usize = 16;
 /// That of an SRV record whose target is the root.
-const SRV_BYTES_MIN: usize = 19;
+pub(super) const SRV_BYTES_MIN: usize = 19;
 
 /// A message that fits, or else its size if that is known.
 type Emitted = Result<Vec<u8>, Option<usize>>;
@@ -34,6 +34,12 @@ enum Additional {
 }
 
 impl Additional {
+    /// The additional section of a reply with its first `count` answers.
+    fn in_reply(self, reply: &Reply, count: usize) -> impl Iterator<Item = &Record> {
+        let extra = reply.answers[..count].iter().map(|answer| &answer.extra);
+        extra.chain([&reply.additionals]).flat_map(move |records| self.of(records))
+    }
+
     /// Those of an answer's additional records that are sent.
     fn of(self, records: &[Record]) -> impl Iterator<Item = &Record> {
         let is_address = |record: &Record| record.record_type().is_ip_addr();
@@ -54,7 +60,7 @@ pub(super) struct Budget<'a> {
     settings: &'a Settings,
     /// UDP without an EDNS size above 512.
     is_plain: bool,
-    bytes_max: usize,
+    pub(super) bytes_max: usize,
 }
 
 impl<'a> Budget<'a> {
@@ -91,10 +97,8 @@ impl<'a> Budget<'a> {
         }
         // Some instances of a service are a valid answer; a part of any other record set is not.
         let tells_cut = self.settings.enable_truncate || !reply.is_choice;
-        let has_additionals =
-            !reply.additionals.is_empty() || reply.answers.iter().any(|it| !it.extra.is_empty());
-        let last_with_addresses =
-            if has_additionals { Additional::OneAddress } else { Additional::All };
+        // The number of additional records in the last message that was too long, and its size.
+        let mut tried = None;
         for additional in
             [Additional::All, Additional::Addresses, Additional::OneAddress, Additional::None]
         {
@@ -102,13 +106,18 @@ impl<'a> Budget<'a> {
                 let lacks_addresses = additional == Additional::None && reply.is_choice;
                 self.emit(&reply, count, additional, tells_cut && (count < all || lacks_addresses))
             };
-            let size = match emit(wanted) {
-                Ok(bytes) => return bytes,
-                Err(size) => size,
+            let records = additional.in_reply(&reply, wanted).count();
+            let size = match tried.filter(|(known, _)| *known == records) {
+                Some((_, size)) => size,
+                None => match emit(wanted) {
+                    Ok(bytes) => return bytes,
+                    Err(size) => size,
+                },
             };
+            tried = Some((records, size));
             // An instance is worth more than metadata or a second address, but not more than the address of another instance.
             let may_cut = additional == Additional::None
-                || reply.is_choice && additional == last_with_addresses;
+                || reply.is_choice && additional == Additional::OneAddress;
             if !may_cut {
                 continue;
             }
@@ -159,7 +168,6 @@ impl<'a> Budget<'a> {
         metadata.recursion_available = reply.recursion_available;
         metadata.response_code = reply.code;
         let answers = &reply.answers[..count];
-        let extra = answers.iter().map(|answer| &answer.extra).chain([&reply.additionals]);
         let mut bytes = Vec::with_capacity(PLAIN_BYTES_MAX);
         let names = Compressor::new(!self.settings.disable_compression);
         let header = emit_message_parts(
@@ -168,7 +176,7 @@ impl<'a> Budget<'a> {
                 .section((asked.op_code == OpCode::Query).then_some(&reply.query).into_iter()),
             &mut names.section(reply.aliases.iter().chain(answers.iter().map(|it| &it.record))),
             &mut names.section(reply.authorities.iter()),
-            &mut names.section(extra.flat_map(|records| additional.of(records))),
+            &mut names.section(additional.in_reply(reply, count)),
             self.edns().as_ref(),
             None,
             &mut BinEncoder::new(&mut bytes),

@@ -10,6 +10,7 @@ use super::chain::{Chain, End};
 use super::endpoint::{Endpoint, parse_ip};
 use super::lookup::Targets;
 use super::name::{NameKind, parse};
+use super::size::{RECORD_BYTES_MIN, SRV_BYTES_MIN};
 use super::zone::{Zone, address_records, meta_records};
 use super::{Answer, ExternalName, Reply};
 use crate::entry::folded;
@@ -40,20 +41,18 @@ struct Listed<'a> {
 }
 
 impl<'a> Zone<'a> {
-    /// Adds an SRV record for each instance, but no record twice.
+    /// Adds an SRV record for each instance, but no record twice. Returns whether the reply has more than it can hold.
     pub(super) fn add_locations(
         &mut self,
         reply: &mut Reply,
         instances: &[Instance<'a>],
         ttl: u32,
-    ) {
+    ) -> bool {
         reply.is_choice = true;
         let number = |number: i64| u16::try_from(number.max(0)).unwrap_or(u16::MAX);
         let mut listed = Listed::default();
+        let mut bytes_min = 0;
         for instance in instances {
-            if reply.answers.len() >= self.locations {
-                break;
-            }
             let endpoint = Endpoint::of_instance(instance, self.translate);
             let Some((target, name)) = self.target(instance, endpoint) else { continue };
             let service = &instance.row.service;
@@ -79,10 +78,17 @@ impl<'a> Zone<'a> {
             {
                 extra.extend(meta_records(instance.node, &node, ttl));
             }
+            let target_bytes: usize = name.iter().map(|label| 1 + label.len()).sum();
+            let has_address = extra.iter().any(|record| record.record_type().is_ip_addr());
+            bytes_min += SRV_BYTES_MIN + target_bytes + usize::from(has_address) * RECORD_BYTES_MIN;
             let data = RData::SRV(SRV::new(1, weight, port, name));
             let record = Record::from_rdata(self.query.name().clone(), ttl, data);
             reply.answers.push(Answer { record, extra });
+            if reply.answers.len() >= self.locations || bytes_min > self.bytes_max {
+                return true;
+            }
         }
+        false
     }
 
     /// The target of an instance, with its name. `None`: DNS cannot carry its address.

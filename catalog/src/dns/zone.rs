@@ -18,7 +18,7 @@ use crate::memo::Memo;
 use crate::query::Failover;
 use crate::store::{NodeRow, ServiceRow, Store};
 
-/// Instances with the same address and port share one SRV record. If that halves an answer, this many times as many
+/// Instances with the same address and port share one SRV record. If that leaves room in an answer, this many times as many
 /// are drawn. The bound keeps the cost of a query independent of the size of its service.
 const SECOND_DRAW_FACTOR: usize = 8;
 
@@ -39,6 +39,8 @@ pub(super) struct Zone<'a> {
     pub(super) capacity: usize,
     /// The same for SRV records.
     pub(super) locations: usize,
+    /// The size that the reply may have.
+    pub(super) bytes_max: usize,
     /// Names and instances examined so far.
     pub(super) cost: usize,
 }
@@ -142,14 +144,14 @@ impl<'a> Zone<'a> {
             }
             Subject::Node(_) => {}
             Subject::Instances { instances, ttl, .. } if kind == RecordType::SRV => {
-                self.add_locations(reply, instances, *ttl)
+                self.add_locations(reply, instances, *ttl);
             }
             Subject::Roster { roster, ttl } if kind == RecordType::SRV => {
                 for count in [self.locations, self.locations * SECOND_DRAW_FACTOR] {
                     let instances = roster.draw_instances(self.store, count, self.rng);
                     reply.answers.clear();
-                    self.add_locations(reply, &instances, *ttl);
-                    if instances.len() < count || 2 * reply.answers.len() > self.locations {
+                    let is_full = self.add_locations(reply, &instances, *ttl);
+                    if is_full || instances.len() < count {
                         break;
                     }
                 }
