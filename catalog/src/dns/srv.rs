@@ -29,11 +29,11 @@ enum Target<'a> {
     Host(String),
 }
 
-/// What an answer holds already. A record that stood twice would take the room of an instance.
+/// What an answer holds already. A repeated record would take the room of an instance.
 #[derive(Default)]
 struct Listed<'a> {
-    /// The target, port and weight of each SRV record.
-    locations: BTreeSet<(Target<'a>, u16, u16)>,
+    /// The node, target, port and weight of each SRV record. As in Consul, instances of different nodes never share one.
+    locations: BTreeSet<(&'a str, Target<'a>, u16, u16)>,
     /// The targets whose addresses are in the additional section.
     targets: BTreeSet<Target<'a>>,
     /// The nodes whose metadata is there.
@@ -41,7 +41,7 @@ struct Listed<'a> {
 }
 
 impl<'a> Zone<'a> {
-    /// Adds an SRV record for each instance, but no record twice. Returns whether the reply has more than it can hold.
+    /// Adds an SRV record for each instance, or one for equal instances of a node. Returns whether the reply has more than it can hold.
     pub(super) fn add_locations(
         &mut self,
         reply: &mut Reply,
@@ -61,7 +61,7 @@ impl<'a> Zone<'a> {
             let wan = self.translate.then(|| service.tagged_addresses.get("wan")).flatten();
             let port = wan.map(|wan| wan.port).filter(|port| *port != 0).unwrap_or(service.port);
             let (port, weight) = (number(instance.named_port.unwrap_or(port)), number(weight));
-            if !listed.locations.insert((target.clone(), port, weight)) {
+            if !listed.locations.insert((&instance.row.node, target.clone(), port, weight)) {
                 continue;
             }
             let mut extra = match target {

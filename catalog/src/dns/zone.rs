@@ -18,7 +18,7 @@ use crate::memo::Memo;
 use crate::query::Failover;
 use crate::store::{NodeRow, ServiceRow, Store};
 
-/// Instances with the same address and port share one SRV record. If that leaves room in an answer, this many times as many
+/// Instances of a node with the same address and port share one SRV record. If that leaves room in an answer, this many times as many
 /// are drawn. The bound keeps the cost of a query independent of the size of its service.
 const SECOND_DRAW_FACTOR: usize = 8;
 

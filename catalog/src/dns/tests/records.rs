@@ -95,7 +95,7 @@ fn names_are_compressed_beyond_the_first_120_and_neither_metadata_nor_ipv6_displ
 }
 
 #[test]
-fn no_record_stands_twice_in_an_srv_answer() {
+fn equal_instances_share_an_srv_record_only_on_one_node() {
     let mut server = Server::new();
     for at in 0..20 {
         let service = json!({"ID": at.to_string(), "Service": "web", "Port": 1 + at / 7});
@@ -110,6 +110,12 @@ fn no_record_stands_twice_in_an_srv_answer() {
     for _ in 0..8 {
         assert_eq!(server.ask("web.service.consul", SRV).answers.len(), 3);
     }
+    for node in ["a", "b"] {
+        let service = json!({"Service": "db", "Address": "10.0.0.9"});
+        server.catalog.register(&json!({"Node": node, "Address": "10.0.0.2", "Service": service}));
+    }
+    let answer = server.ask("db.service.consul", SRV);
+    assert_eq!((answer.answers.len(), answer.additionals.len()), (2, 1));
 }
 
 #[test]
