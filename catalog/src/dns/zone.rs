@@ -18,6 +18,10 @@ use crate::memo::Memo;
 use crate::query::Failover;
 use crate::store::{NodeRow, ServiceRow, Store};
 
+/// Instances of a node with the same address and port share one SRV record. If that leaves room in an answer, this many times as many
+/// are drawn. The bound keeps the cost of a query independent of the size of its service.
+const SECOND_DRAW_FACTOR: usize = 8;
+
 /// The state of one query while it is answered.
 pub(super) struct Zone<'a> {
     pub(super) store: &'a Store,
@@ -35,6 +39,8 @@ pub(super) struct Zone<'a> {
     pub(super) capacity: usize,
     /// The same for SRV records.
     pub(super) locations: usize,
+    /// The size that the reply may have.
+    pub(super) bytes_max: usize,
     /// Names and instances examined so far.
     pub(super) cost: usize,
 }
@@ -138,11 +144,17 @@ impl<'a> Zone<'a> {
             }
             Subject::Node(_) => {}
             Subject::Instances { instances, ttl, .. } if kind == RecordType::SRV => {
-                self.add_locations(reply, instances, *ttl)
+                self.add_locations(reply, instances, *ttl);
             }
             Subject::Roster { roster, ttl } if kind == RecordType::SRV => {
-                let instances = roster.draw_instances(self.store, self.locations, self.rng);
-                self.add_locations(reply, &instances, *ttl);
+                for count in [self.locations, self.locations * SECOND_DRAW_FACTOR] {
+                    let instances = roster.draw_instances(self.store, count, self.rng);
+                    reply.answers.clear();
+                    let is_full = self.add_locations(reply, &instances, *ttl);
+                    if is_full || instances.len() < count {
+                        break;
+                    }
+                }
             }
             Subject::Instances { .. } | Subject::Roster { .. } => {
                 (reply.is_choice, reply.candidates) = (true, self.candidates(subject));
