@@ -91,7 +91,9 @@ impl AntiEntropy {
                 round.changes.insert(at, change);
             }
             Some(Remedy::Wait(until)) => self.next_full = self.next_full.min(until),
-            None => round.lacks_node_failure |= has_unreported_node_failure(change, local, store),
+            None => {
+                round.lacks_node_failure |= has_unreported_node_failure(change, is_denied, rows)
+            }
         }
     }
 

@@ -50,11 +50,16 @@ fn is_reported(check: &Check, local: &Local, store: &Store) -> bool {
     store.checks().get(local.node(), &check.id).is_some_and(|it| it.check.status == check.status)
 }
 
-/// Whether a change has a critical node check that the catalog does not have as such.
-pub(super) fn has_unreported_node_failure(change: &Change, local: &Local, store: &Store) -> bool {
+/// Whether a change has a critical node check that the catalog does not have as such, and for which new services must wait.
+/// A host may have tokens only for its services, for good. So after a denial they wait only for its maintenance.
+pub(super) fn has_unreported_node_failure(
+    change: &Change,
+    is_denied: bool,
+    (local, store): (&Local, &Store),
+) -> bool {
     let Change::Register(Registration { checks, .. }) = change else { return false };
     let mut failed = checks.iter().filter(|it| it.service_id.is_empty() && it.status == CRITICAL);
-    failed.any(|check| !is_reported(check, local, store))
+    failed.any(|it| (!is_denied || it.id == "_node_maintenance") && !is_reported(it, local, store))
 }
 
 /// The failures of node checks, and the recoveries from them. A row that only shares its id with a local check is left alone.
@@ -99,6 +104,13 @@ impl Withdrawals {
         store: &Store,
         now: Instant,
     ) -> Option<Remedy> {
+        if let Change::Deregister(Deregistration { check_id: Some(id), .. }) = refused {
+            // The service's token may have written this check as failing.
+            let service = local.service_of_removed(id).filter(|_| deputy.is_none())?;
+            let deputy = Deputy::Service(service.to_owned());
+            let is_listed = self.is_listed(service, local, store);
+            return is_listed.then(|| Remedy::Send(refused.clone(), deputy));
+        }
         let Change::Register(refused) = refused else { return None };
         let first = refused.checks.first().filter(|_| deputy != Some(&Deputy::Agent))?;
         let service = &first.service_id;
@@ -139,7 +151,11 @@ impl Withdrawals {
             Some(row) if row.service_id != check.service_id || row.status == check.status => false,
             _ if check.status == CRITICAL => local.failure(&check.id, now).is_some(),
             Some(row) => row.status != PASSING,
-            None => self.lowered.contains(&check.id),
+            // If the service's row is hidden, so is a failure that an earlier process has written.
+            None => {
+                self.lowered.contains(&check.id)
+                    || store.services().get(local.node(), &check.service_id).is_none()
+            }
         }
     }
 

@@ -225,6 +225,11 @@ impl Local {
         })
     }
 
+    /// The service id of a check whose removal is not synced yet.
+    pub(crate) fn service_of_removed(&self, check: &str) -> Option<&str> {
+        Some(&self.removed.as_ref()?.get(&Item::Check(check.to_owned()))?.owner)
+    }
+
     /// The servers have taken or refused the removal of an item.
     pub(crate) fn end_removal(&mut self, item: &Item) {
         if let Some(removed) = self.removed.as_mut().filter(|_| !self.unsynced.contains(item)) {

@@ -123,18 +123,55 @@ fn a_service_returns_no_sooner_than_a_critical_check_whose_token_is_refused() {
     }
 }
 
+/// Gives the client an agent token with these rules.
+fn set_agent_rules(net: &mut Net, rules: &str) {
+    let (token, now) = (net.token("weak", rules), net.now);
+    net.agent(CLIENT).set_tokens([(TokenKind::Agent, token.as_str().into())].into(), now);
+}
+
 #[test]
-fn services_stay_out_while_no_token_may_write_a_critical_node_check() {
-    let mut net = lost_node("");
-    let weak =
-        net.token("weak", r#"node "n1" { policy = "read" } service_prefix "" { policy = "read" }"#);
-    let now = net.now;
-    net.agent(CLIENT).set_tokens([(TokenKind::Agent, weak.as_str().into())].into(), now);
-    net.ok(PRIMARY, ROOT, "catalog/register", &json!({"Node": "n1", "Address": "192.0.2.1"}));
+fn services_wait_for_a_refused_maintenance_but_not_for_another_refused_node_check() {
+    for is_maintenance in [false, true] {
+        let mut net = lost_node("");
+        if is_maintenance {
+            let token = net.token("operator", NODE);
+            net.ok(CLIENT, &token, "agent/maintenance?enable=true", &Value::Null);
+            net.set_rules("operator", "");
+        }
+        set_agent_rules(
+            &mut net,
+            r#"node "n1" { policy = "read" } service "web" { policy = "read" }"#,
+        );
+        net.ok(PRIMARY, ROOT, "catalog/deregister", &json!({"Node": "n1"}));
+        net.ok(PRIMARY, ROOT, "catalog/register", &json!({"Node": "n1", "Address": "192.0.2.1"}));
+        net.pass(130);
+        assert_eq!(is_listed(&mut net, "web"), !is_maintenance);
+        net.ok(CLIENT, ROOT, "agent/maintenance?enable=false", &Value::Null);
+        net.pass(65);
+        assert!(is_listed(&mut net, "web"));
+    }
+}
+
+#[test]
+fn the_token_of_a_service_removes_a_check_that_it_has_reported() {
+    let mut net = revoked(false);
+    set_agent_rules(&mut net, "");
+    report(&mut net, "fail");
+    assert_eq!(status(&mut net).as_deref(), Some("critical"));
+    report(&mut net, "deregister");
+    net.pass(65);
+    assert_eq!(status(&mut net), None);
+}
+
+#[test]
+fn the_token_of_a_service_undoes_a_hidden_failure_of_which_the_agent_knows_nothing() {
+    let mut net = revoked(false);
+    set_agent_rules(&mut net, "");
+    let check = json!({"CheckID": "c", "Name": "c", "ServiceID": "web", "Status": "critical"});
+    let row = json!({"Node": "n1", "SkipNodeUpdate": true, "Check": check});
+    net.ok(PRIMARY, ROOT, "catalog/register", &row);
     net.pass(130);
-    assert!(!is_listed(&mut net, "web"));
-    report(&mut net, "pass");
-    assert!(is_listed(&mut net, "web"));
+    assert_eq!(status(&mut net).as_deref(), Some("passing"));
 }
 
 #[test]
@@ -143,7 +180,7 @@ fn a_service_that_is_held_back_and_hidden_from_its_agent_still_reports_its_failu
     let [token, blind] = [("app", NODE), ("blind", "")].map(|(name, rules)| net.token(name, rules));
     let check = json!({"CheckID": "c", "TTL": "1h", "Status": "passing"});
     net.ok(CLIENT, ROOT, SERVICE, &json!({"Name": "web", "Check": check}));
-    net.ok(CLIENT, &token, CHECK, &json!({"Name": "disk", "TTL": "1h"}));
+    net.ok(CLIENT, &token, "agent/maintenance?enable=true", &Value::Null);
     net.pass(5);
     net.set_rules("app", "");
     let now = net.now;
