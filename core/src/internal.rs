@@ -6,7 +6,8 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::config::Config;
-pub use crate::config::rule_table::{Correction, RULES, Release, Rule, as_released, corrected_by};
+pub use crate::config::rule_table::{Correction, Release, Rule, as_released, corrected_by};
+pub use crate::config::state_rules::{RULES, added_rules, later_rules};
 use crate::io::{Cx, Outbox};
 use crate::node::Node;
 pub use crate::node::message::MESSAGE_BYTES_MAX;

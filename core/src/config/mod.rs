@@ -7,7 +7,7 @@ pub(crate) mod room;
 pub(crate) mod rule_table;
 mod rules;
 pub mod settings;
-mod state_rules;
+pub(crate) mod state_rules;
 
 use core::fmt;
 use core::net::IpAddr;

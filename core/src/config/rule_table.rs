@@ -1,4 +1,4 @@
-//! The table of gossip rules. Defaults, capsules and the hashes of scenarios derive from it. Serf has every rule off.
+//! Which release has which gossip rules. `state_rules.rs` has a row for each rule with a switch. Serf has every rule off.
 //!
 //! A correction gets no switch. It holds from its release on, and only replays select an earlier one.
 
@@ -34,45 +34,14 @@ impl Release {
 #[doc(hidden)]
 pub struct Rule {
     pub name: &'static str,
+    /// The release that has added it.
     pub since: Release,
+    /// Whether it is on unless a setting says otherwise.
     pub default: bool,
     /// The value that a scenario's hash leaves out, since runs had it before the switch existed.
     pub unhashed: Option<bool>,
     pub switch: fn(&mut StateRules) -> &mut bool,
 }
-
-macro_rules! rule {
-    ($name:ident, $since:ident, $default:expr, $unhashed:expr) => {
-        Rule {
-            name: stringify!($name),
-            since: Release::$since,
-            default: $default,
-            unhashed: $unhashed,
-            switch: |it| &mut it.$name,
-        }
-    };
-}
-
-/// In the order in which hashes list them.
-pub const RULES: &[Rule] = &[
-    rule!(name_conflict_looks, V0_1_1, true, None),
-    rule!(dead_names_move, V0_1_1, true, None),
-    rule!(refute_unheard_leaves, V0_1_1, true, None),
-    rule!(leaves_at_once, V0_1_1, true, None),
-    rule!(ordered_events, V0_1_2, true, Some(true)),
-    rule!(eager_gossip, V0_1_2, true, Some(false)),
-    rule!(ring_gossip, V0_1_2, true, Some(false)),
-    rule!(verify_deaths, V0_1_2, true, Some(false)),
-    rule!(heal_partitions, V0_1_2, true, Some(false)),
-    rule!(pace_events, V0_1_2, true, Some(false)),
-    rule!(heal_in_turns, V0_1_2, false, Some(true)),
-    rule!(legacy_rules, V0_1_3, false, Some(true)),
-    rule!(catch_up_events, V0_1_4, true, Some(false)),
-    rule!(skip_old_queries, V0_1_4, true, Some(false)),
-    rule!(bypass_backlog, V0_1_4, true, Some(false)),
-    rule!(pace_leaves, V0_1_4, true, Some(false)),
-    rule!(compare_seed_lists, V0_1_4, true, Some(false)),
-];
 
 /// A corrected rule.
 #[derive(Clone, Copy, Debug)]

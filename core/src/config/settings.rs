@@ -3,6 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
+use super::state_rules::RULES;
 use super::{Options, StateRules};
 use crate::duration;
 
@@ -116,7 +117,20 @@ pub const LIFEGUARD: [&str; 3] =
     ["lifeguard.local_health", "lifeguard.suspicion_shrink", "lifeguard.buddy"];
 
 /// All named settings. Strings, lists, keys and the settings only for simulators are not included.
-pub const SETTINGS: &[Setting] = &[
+pub const SETTINGS: &[Setting] = &{
+    let mut all = [OPTIONS[0]; OPTIONS.len() + RULES.len()];
+    let mut index = 0;
+    while index < all.len() {
+        all[index] = match index.checked_sub(OPTIONS.len()) {
+            None => OPTIONS[index],
+            Some(rule) => setting(RULES[rule].name, Slot::Rule(RULES[rule].switch)),
+        };
+        index += 1;
+    }
+    all
+};
+
+const OPTIONS: &[Setting] = &[
     setting("tcp_timeout", Slot::Duration(|o| &mut o.tcp_timeout)),
     setting("push_pull_interval", Slot::Duration(|o| &mut o.push_pull_interval)),
     setting("probe_interval", Slot::Duration(|o| &mut o.probe_interval)),
@@ -173,23 +187,6 @@ pub const SETTINGS: &[Setting] = &[
     setting("lifeguard.buddy", Slot::Switch(|o| &mut o.lifeguard.buddy)),
     setting("lifeguard.scaled_period", Slot::Switch(|o| &mut o.lifeguard.scaled_period)),
     setting("lifeguard.confirmations", Slot::Chosen(|o| &mut o.lifeguard.confirmations)),
-    setting("name_conflict_looks", Slot::Rule(|r| &mut r.name_conflict_looks)),
-    setting("dead_names_move", Slot::Rule(|r| &mut r.dead_names_move)),
-    setting("refute_unheard_leaves", Slot::Rule(|r| &mut r.refute_unheard_leaves)),
-    setting("leaves_at_once", Slot::Rule(|r| &mut r.leaves_at_once)),
-    setting("ordered_events", Slot::Rule(|r| &mut r.ordered_events)),
-    setting("eager_gossip", Slot::Rule(|r| &mut r.eager_gossip)),
-    setting("ring_gossip", Slot::Rule(|r| &mut r.ring_gossip)),
-    setting("verify_deaths", Slot::Rule(|r| &mut r.verify_deaths)),
-    setting("heal_partitions", Slot::Rule(|r| &mut r.heal_partitions)),
-    setting("pace_events", Slot::Rule(|r| &mut r.pace_events)),
-    setting("heal_in_turns", Slot::Rule(|r| &mut r.heal_in_turns)),
-    setting("legacy_rules", Slot::Rule(|r| &mut r.legacy_rules)),
-    setting("catch_up_events", Slot::Rule(|r| &mut r.catch_up_events)),
-    setting("skip_old_queries", Slot::Rule(|r| &mut r.skip_old_queries)),
-    setting("bypass_backlog", Slot::Rule(|r| &mut r.bypass_backlog)),
-    setting("pace_leaves", Slot::Rule(|r| &mut r.pace_leaves)),
-    setting("compare_seed_lists", Slot::Rule(|r| &mut r.compare_seed_lists)),
 ];
 
 #[cfg(test)]
@@ -317,25 +314,5 @@ mod tests {
             #[cfg(feature = "mutants")]
                 mutant: _,
         } = Options::lan();
-        let StateRules {
-            name_conflict_looks: _,
-            dead_names_move: _,
-            refute_unheard_leaves: _,
-            leaves_at_once: _,
-            ordered_events: _,
-            eager_gossip: _,
-            ring_gossip: _,
-            verify_deaths: _,
-            heal_partitions: _,
-            pace_events: _,
-            heal_in_turns: _,
-            legacy_rules: _,
-            catch_up_events: _,
-            skip_old_queries: _,
-            bypass_backlog: _,
-            pace_leaves: _,
-            compare_seed_lists: _,
-            release: _,
-        } = StateRules::default();
     }
 }

@@ -1,67 +1,94 @@
-//! Switches for the protocol rules that differ from those of memberlist and Serf.
+//! Switches for the protocol rules that differ from those of memberlist and Serf. One row of `rules!` defines a rule.
 
 use serde::{Deserialize, Serialize};
 
-use super::rule_table::{RULES, Release};
+use super::rule_table::{Release, Rule};
 
-/// The protocol rules that differ from those of memberlist and Serf. docs/compatibility/gossip.md gives the reasons.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-// A rule that is newer than a flight recording was off when it was recorded.
-#[serde(default = "StateRules::serf")]
-#[non_exhaustive]
-pub struct StateRules {
+/// Each row has a rule's name, and [`Rule::since`], [`Rule::default`] and [`Rule::unhashed`]. It gives the field, its value in
+/// [`StateRules::serf`], and the entry of [`RULES`], from which the settings, the defaults and the hashes of scenarios follow.
+macro_rules! rules {
+    ($($(#[$attribute:meta])* $name:ident: $since:ident, $default:expr, $unhashed:expr;)*) => {
+        /// The protocol rules that differ from those of memberlist and Serf. docs/compatibility/gossip.md gives the reasons.
+        #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+        // A rule that is newer than a flight recording was off when it was recorded.
+        #[serde(default = "StateRules::serf")]
+        #[non_exhaustive]
+        pub struct StateRules {
+            $($(#[$attribute])* pub $name: bool,)*
+            #[serde(default = "Release::unnamed")]
+            pub(crate) release: Release,
+        }
+
+        impl StateRules {
+            /// The rules of memberlist and Serf.
+            #[must_use]
+            pub const fn serf() -> Self {
+                Self { $($name: false,)* release: Release::CURRENT }
+            }
+        }
+
+        /// The rules with a switch, in the order in which hashes list them.
+        pub const RULES: &[Rule] = &[$(Rule {
+            name: stringify!($name),
+            since: Release::$since,
+            default: $default,
+            unhashed: $unhashed,
+            switch: |it| &mut it.$name,
+        }),*];
+    };
+}
+
+rules! {
     /// Before yielding in a name conflict, ping the other address. If nothing responds, that was an earlier run of this node,
     /// which then announces itself and stays. Of two live nodes at most one stops. Off: the vote alone decides, as in Serf.
-    pub name_conflict_looks: bool,
+    name_conflict_looks: V0_1_1, true, None;
     /// Let the name of a dead member go to another address as soon as it refutes the death from there. Off: memberlist's
     /// rule, only after `dead_node_reclaim`, or when the record is reaped.
-    pub dead_names_move: bool,
+    dead_names_move: V0_1_1, true, None;
     /// Let a live member refute a forced leave that it missed. The leave is sent even if its subject is the only peer, and
     /// repeated until the subject responds; a member announces itself when peers hold a newer intent about it than it does. Off:
     /// as in Serf, such a member shows as leaving until it stops.
-    pub refute_unheard_leaves: bool,
+    refute_unheard_leaves: V0_1_1, true, None;
     /// Gossip this node's leave at once. Off: at the next gossip tick, as in memberlist.
-    pub leaves_at_once: bool,
+    leaves_at_once: V0_1_1, true, None;
     /// Send and deliver user events and queries in the order of their Lamport times. Off: they are sent in the order of
     /// memberlist's queue, and delivered as they stand in a packet or a push/pull.
-    pub ordered_events: bool,
+    ordered_events: V0_1_2, true, Some(true);
     /// Gossip a new broadcast at once, within the same transmit limit. Off: at the next gossip tick.
-    pub eager_gossip: bool,
+    eager_gossip: V0_1_2, true, Some(false);
     /// Send up to three transmissions of a broadcast to this node's neighbors in an order that all members share. Off: all
     /// targets are random.
-    pub ring_gossip: bool,
+    ring_gossip: V0_1_2, true, Some(false);
     /// Ping a member before declaring it dead, and before accepting that verdict from another member. Off: a `dead`
     /// message and an expired suspicion take effect unchecked.
-    pub verify_deaths: bool,
+    verify_deaths: V0_1_2, true, Some(false);
     /// Keep dialing failed and reaped members by name. Off: Serf's reconnect, which joins whatever
     /// answers at the address of a failed member, and ends when the member is reaped.
-    pub heal_partitions: bool,
+    heal_partitions: V0_1_2, true, Some(false);
     /// Delay local user events that would outrun gossip. Off: they are sent at once, and a flood outruns the receivers' Lamport
     /// window.
-    pub pace_events: bool,
+    pace_events: V0_1_2, true, Some(false);
     /// With `heal_partitions`: two members of a cluster of three that are both alone alternate their attempts for each other.
     /// That takes one attempt per member and minute, and heals more slowly. Off by default.
-    pub heal_in_turns: bool,
+    heal_in_turns: V0_1_2, false, Some(true);
     /// Apply `eager_gossip`, `ring_gossip`, `heal_partitions` and `pace_events` in their first version, which older capsules
     /// and flight recordings need. Off by default.
     #[serde(default = "is_legacy_unless_recorded")]
-    pub legacy_rules: bool,
+    legacy_rules: V0_1_3, false, Some(true);
     /// Deliver the user events that this node has missed when it joins its cluster again, from a snapshot or after a partition.
     /// Off: a join without replay skips them.
-    pub catch_up_events: bool,
+    catch_up_events: V0_1_4, true, Some(false);
     /// Without a snapshot, ignore queries from before this node's start, which its previous process may have handled. Also end
     /// the late retransmissions of queries when a member joins. Off: such a query can run twice.
-    pub skip_old_queries: bool,
+    skip_old_queries: V0_1_4, true, Some(false);
     /// With `ordered_events`: let a query overtake a backlog in which it could time out, and a short event a backlog of large
     /// ones. Off: they wait behind up to 256 messages.
-    pub bypass_backlog: bool,
+    bypass_backlog: V0_1_4, true, Some(false);
     /// Announce the departure of a leave no sooner than one gossip interval after its intent. Off: it can overtake the intent,
     /// and then looks like a failure.
-    pub pace_leaves: bool,
+    pace_leaves: V0_1_4, true, Some(false);
     /// Join the agent at a seed's address if it has the same seed list. Off: that is no evidence of the same cluster.
-    pub compare_seed_lists: bool,
-    #[serde(default = "Release::unnamed")]
-    pub(crate) release: Release,
+    compare_seed_lists: V0_1_4, true, Some(false);
 }
 
 const fn is_legacy_unless_recorded() -> bool {
@@ -82,52 +109,19 @@ impl StateRules {
     #[doc(hidden)]
     #[must_use]
     pub fn selects_earlier_release(&self) -> bool {
-        let later = [
-            self.eager_gossip,
-            self.ring_gossip,
-            self.verify_deaths,
-            self.heal_partitions,
-            self.pace_events,
-        ];
-        self.legacy_rules || later == [false; 5] && !self.is_serf()
+        let mut rules = *self;
+        self.legacy_rules || later_rules().all(|it| !*(it.switch)(&mut rules)) && !self.is_serf()
     }
+}
 
-    /// The rules that release 0.1.4 has added, with their switches.
-    #[doc(hidden)]
-    pub const fn added(&mut self) -> [(&'static str, &mut bool); 5] {
-        [
-            ("catch_up_events", &mut self.catch_up_events),
-            ("skip_old_queries", &mut self.skip_old_queries),
-            ("bypass_backlog", &mut self.bypass_backlog),
-            ("pace_leaves", &mut self.pace_leaves),
-            ("compare_seed_lists", &mut self.compare_seed_lists),
-        ]
-    }
+/// The rules that are newer than the format of capsules and the hash of a scenario, and older than `legacy_rules`.
+pub fn later_rules() -> impl Iterator<Item = &'static Rule> {
+    RULES.iter().filter(|it| it.since == Release::V0_1_2 && it.unhashed == Some(false))
+}
 
-    /// The rules of memberlist and Serf.
-    #[must_use]
-    pub const fn serf() -> Self {
-        Self {
-            name_conflict_looks: false,
-            dead_names_move: false,
-            refute_unheard_leaves: false,
-            leaves_at_once: false,
-            ordered_events: false,
-            eager_gossip: false,
-            ring_gossip: false,
-            verify_deaths: false,
-            heal_partitions: false,
-            pace_events: false,
-            catch_up_events: false,
-            skip_old_queries: false,
-            bypass_backlog: false,
-            pace_leaves: false,
-            compare_seed_lists: false,
-            heal_in_turns: false,
-            legacy_rules: false,
-            release: Release::CURRENT,
-        }
-    }
+/// The rules that 0.1.4 and later releases have added. They are off by default in the rules of an earlier release.
+pub fn added_rules() -> impl Iterator<Item = &'static Rule> {
+    RULES.iter().filter(|it| it.since >= Release::V0_1_4)
 }
 
 impl Default for StateRules {

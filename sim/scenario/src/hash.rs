@@ -152,7 +152,8 @@ mod tests {
                 .root()
                 .config_hash
         };
-        let first = crate::LATER_RULES.map(|it| format!("{it} = false")).join(", ");
+        let first = uwasa_core::internal::later_rules().map(|it| format!("{} = false", it.name));
+        let first = Vec::from_iter(first).join(", ");
         for (config, pinned) in [
             ("release = '0.1.4'", 0x3abe_7369_6937_8ae1),
             ("rules = 'serf'", 0xac76_e658_1785_19be),

@@ -74,10 +74,6 @@ pub use spec::{Datacenter, Spec};
 pub use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub use units::{format_duration, parse_duration, parse_size};
 
-/// The rules that are newer than the format of capsules and the hash of a scenario.
-pub const LATER_RULES: [&str; 5] =
-    ["eager_gossip", "ring_gossip", "verify_deaths", "heal_partitions", "pace_events"];
-
 /// Probe intervals below which a run is too short to say anything about coordinates: the adjustment of a coordinate
 /// averages over so many round trips.
 const COORDINATE_PROBES_MIN: u64 = 20;

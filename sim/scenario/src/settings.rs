@@ -9,7 +9,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use uwasa_core::config::Mutant;
 use uwasa_core::config::settings::{Kind, LIFEGUARD, SETTINGS, Setting, Value};
 use uwasa_core::config::{Config, Options, StateRules, TimerPhase, is_strict_name};
-use uwasa_core::internal::{Release, as_released};
+use uwasa_core::internal::{Release, Rule, added_rules, as_released};
 use uwasa_core::keyring::{Key, Keyring};
 
 use super::document::Value as Written;
@@ -194,10 +194,10 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
     }
     // A scenario with the rules of an earlier release, or with each of Serf's, runs as it did.
     let is_earlier = legacy_joins || rules.selects_earlier_release();
-    for (name, is_on) in rules.added() {
+    for &Rule { name, switch, .. } in added_rules() {
         // `consul` does not catch up on events.
         let is_off = is_earlier || has_servers && name == "catch_up_events";
-        *is_on &= !is_off || places.iter().any(|(key, _)| *key == name);
+        *switch(&mut rules) &= !is_off || places.iter().any(|(key, _)| *key == name);
     }
     legacy_joins |= rules.selects_earlier_release();
     let implied = if is_earlier { Release::unnamed() } else { Release::CURRENT };

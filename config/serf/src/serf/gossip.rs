@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Map, Value as Json};
 use uwasa_core::config::settings::{Kind, LIFEGUARD, SETTINGS, Setting, Value};
 use uwasa_core::config::{Options, StateRules};
-use uwasa_core::internal::{Release, as_released};
+use uwasa_core::internal::{Release, added_rules, as_released};
 use uwasa_core::keyring::{Key, Keyring};
 
 use super::decode::{folded, kind_word};
@@ -155,8 +155,8 @@ pub(super) fn apply(gossip: &Gossip, options: &mut Options, rules: &mut StateRul
         }
     }
     if rules.selects_earlier_release() {
-        for (name, is_on) in rules.added() {
-            *is_on &= gossip.contains_key(name);
+        for rule in added_rules() {
+            *(rule.switch)(rules) &= gossip.contains_key(rule.name);
         }
         *rules = as_released(*rules, Release::unnamed());
     }

@@ -6,9 +6,9 @@ use serde::Deserialize;
 use thiserror::Error;
 use toml::{Table, Value};
 use uwasa_core::config::StateRules;
-use uwasa_core::internal::{RULES, Release, corrected_by};
+use uwasa_core::internal::{Release, added_rules, corrected_by, later_rules};
 use uwasa_sim_base::input::other_version;
-use uwasa_sim_scenario::{LATER_RULES, Nanos, Spec, format_duration};
+use uwasa_sim_scenario::{Nanos, Spec, format_duration};
 
 use crate::search::swarm::document::Document;
 use crate::search::swarm::trial::Failure;
@@ -194,14 +194,14 @@ fn with_later_rules(scenario: &str, is_today: bool) -> String {
     let set = |pool: &mut Table, mut rules: StateRules| {
         let config = pool.entry("config").or_insert_with(|| Table::new().into()).as_table_mut();
         let Some(config) = config else { return };
-        // `rules` is as new as `LATER_RULES`.
+        // `rules` is as new as the later rules.
         if !config.contains_key("rules") {
-            for rule in LATER_RULES {
-                config.entry(rule).or_insert(is_today.into());
+            for rule in later_rules() {
+                config.entry(rule.name).or_insert(is_today.into());
             }
         }
         config.entry("legacy_rules").or_insert((!is_today).into());
-        for rule in RULES.iter().filter(|it| it.since >= Release::V0_1_4) {
+        for rule in added_rules() {
             config.entry(rule.name).or_insert((*(rule.switch)(&mut rules)).into());
         }
         config

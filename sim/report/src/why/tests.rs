@@ -6,17 +6,21 @@ use std::path::Path;
 use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::history::{Document, LIMIT};
 use uwasa_sim_engine::run::{Options, Simulation, run};
-use uwasa_sim_scenario::{LATER_RULES, Spec};
+use uwasa_sim_scenario::Spec;
 
 use super::Why;
 
 const CLUSTER: &str =
     "nodes = { count = 8, name = \"host{n}\" }\nduration = \"60s\"\nstart = \"warm\"\n";
 
+fn without_later_rules() -> Vec<String> {
+    uwasa_core::internal::later_rules().map(|rule| format!("config.{}=false", rule.name)).collect()
+}
+
 fn recorded(text: &str, limit: usize) -> Document {
     let text = format!("title = \"T\"\n{CLUSTER}{text}");
     // Without these rules a few nodes already have chains of several hops.
-    let sets = LATER_RULES.map(|rule| format!("config.{rule}=false"));
+    let sets = without_later_rules();
     played(&Spec::parse(&text, Path::new("test.toml"), &sets).unwrap(), Some(limit))
         .history
         .unwrap()
@@ -147,7 +151,7 @@ fn disturbed(sets: &[String]) -> Spec {
 /// The core counts each accuser once, so a repeated name is a wrong one.
 #[test]
 fn accusers_are_traced_through_push_pull_and_piggybacked_gossip() {
-    for sets in [&[][..], &LATER_RULES.map(|rule| format!("config.{rule}=false"))] {
+    for sets in [&[][..], &without_later_rules()] {
         let document = played(&disturbed(sets), Some(LIMIT)).history.unwrap();
         let why = Why::new(&document);
         let mut accusers = BTreeMap::new();
