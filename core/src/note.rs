@@ -181,6 +181,13 @@ pub enum Note {
         /// The number of their Lamport times.
         count: u64,
     },
+    /// A missed user event does not run, because a newer coalescable one of its name has arrived first.
+    EventSuperseded {
+        /// Its name.
+        name: Box<str>,
+        /// Its Lamport time.
+        ltime: u64,
+    },
     /// A key operation ends.
     Unanswered {
         /// The live members that have not responded.

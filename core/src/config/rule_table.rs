@@ -15,13 +15,15 @@ pub enum Release {
     V0_1_3,
     V0_1_4,
     V0_1_5,
+    V0_1_6,
 }
 
 impl Release {
     /// This one.
-    pub const CURRENT: Self = Self::V0_1_5;
+    pub const CURRENT: Self = Self::V0_1_6;
     /// Those that a scenario can name. The switches alone tell the earlier ones apart.
-    pub const NAMED: [(&str, Self); 2] = [("0.1.4", Self::V0_1_4), ("0.1.5", Self::V0_1_5)];
+    pub const NAMED: [(&str, Self); 3] =
+        [("0.1.4", Self::V0_1_4), ("0.1.5", Self::V0_1_5), ("0.1.6", Self::V0_1_6)];
 
     /// That of a capsule or flight recording that names none.
     #[must_use]
@@ -60,6 +62,12 @@ pub enum Correction {
     RepeatsUnderLoss,
     /// The sides of a large partition merge by push/pull.
     Merges,
+    /// Of the events that Serf would run, a node leaves out only the history of an established cluster that it has not joined itself.
+    History,
+    /// `LateEvents` drops only events that Serf would not run.
+    AddedEvents,
+    /// A node that has live members does not join a lone agent at a new address of a seed's name.
+    NewSeeds,
 }
 
 impl Correction {
@@ -74,6 +82,9 @@ impl Correction {
             Self::SeedEvidence | Self::ReplacedMembers | Self::FairQueues => {
                 (Release::V0_1_5, !rules.is_serf())
             }
+            Self::History => (Release::V0_1_6, rules.catch_up_events),
+            Self::AddedEvents => (Release::V0_1_6, rules.ordered_events),
+            Self::NewSeeds => (Release::V0_1_6, !rules.is_serf()),
         };
         applies && rules.release >= since
     }
@@ -90,4 +101,38 @@ pub fn as_released(rules: StateRules, release: Release) -> StateRules {
 pub fn corrected_by(rules: &StateRules) -> Option<&'static str> {
     let named = Release::NAMED[1..].iter().find(|it| it.1 == rules.release);
     named.filter(|_| !rules.is_serf()).map(|it| it.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Correction::*;
+    use super::*;
+
+    /// The simulator's model asks the same function, so it cannot find a mistake there.
+    #[test]
+    fn each_correction_needs_its_switch_and_its_release() {
+        let on = StateRules::default();
+        let some = StateRules { pace_leaves: true, ..StateRules::serf() };
+        let table = [
+            (OwnEvents, Release::V0_1_5, StateRules { catch_up_events: false, ..on }),
+            (LateEvents, Release::V0_1_5, StateRules { ordered_events: false, ..on }),
+            (RepeatsUnderLoss, Release::V0_1_5, StateRules { eager_gossip: false, ..on }),
+            (RepeatsUnderLoss, Release::V0_1_5, StateRules { legacy_rules: true, ..on }),
+            (Merges, Release::V0_1_5, StateRules { heal_partitions: false, ..on }),
+            (Merges, Release::V0_1_5, StateRules { legacy_rules: true, ..on }),
+            (SeedEvidence, Release::V0_1_5, StateRules::serf()),
+            (ReplacedMembers, Release::V0_1_5, StateRules::serf()),
+            (FairQueues, Release::V0_1_5, StateRules::serf()),
+            (History, Release::V0_1_6, StateRules { catch_up_events: false, ..on }),
+            (AddedEvents, Release::V0_1_6, StateRules { ordered_events: false, ..on }),
+            (NewSeeds, Release::V0_1_6, StateRules::serf()),
+        ];
+        for (correction, since, without) in table {
+            assert!(!correction.holds(&without) && !correction.holds(&StateRules::serf()));
+            assert_eq!(correction.holds(&some), without == StateRules::serf(), "{correction:?}");
+            for (_, release) in Release::NAMED {
+                assert_eq!(correction.holds(&as_released(on, release)), release >= since);
+            }
+        }
+    }
 }

@@ -68,8 +68,11 @@ impl Joins {
 impl Node {
     pub(super) fn on_command(&mut self, op: OpId, command: Command, turn: &mut Turn<'_>) {
         if let Command::Join { seeds, replay_events } = command {
-            let (serf, swim, cx) = self.serf(turn);
+            let (serf, swim, mut cx) = self.serf(turn);
             serf.assume_seed_list(&seeds, swim, &cx);
+            if replay_events && serf.life == Life::Alive && !seeds.is_empty() {
+                serf.replay_withheld(&mut cx);
+            }
             self.join(op, seeds, replay_events, turn);
             return;
         }

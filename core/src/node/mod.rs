@@ -11,6 +11,7 @@ mod hot;
 mod info;
 mod late;
 pub(crate) mod message;
+mod old_events;
 mod paths;
 mod receive;
 mod rejoin;
@@ -130,6 +131,8 @@ impl Node {
         let mut node = Self::build(config, restored.clocks, seed, cx, |cx| Swim::new(me, cx));
         let has_snapshot = node.config.snapshot && !restored.members.is_empty();
         node.serf.arrive(node.now, has_snapshot, &node.config);
+        node.serf.catch_up.has_own_snapshot =
+            has_snapshot && restored.members.len() > 1 && restored.members.contains_key(&*me.name);
         if node.shut_down {
             return node;
         }

@@ -75,6 +75,7 @@ impl Node {
     pub(crate) fn recall(&mut self, past: &Past) {
         let (restored, it) = (self.serf.events.time().saturating_sub(1), &mut self.serf.catch_up);
         it.is_resumed = self.config.snapshot && past.is_resumed;
+        it.has_own_snapshot &= !it.is_resumed;
         if !it.is_resumed {
             (it.foreign_clock, it.before_leave) =
                 (restored, Some(past.newest).filter(|it| *it > restored));

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::sessions::Role;
 use super::{Node, Turn};
 use crate::command::OpError;
+use crate::config::rule_table::Correction;
 use crate::io::{Cx, OpId};
 use crate::msg::swim::Ping;
 use crate::note::Note;
@@ -82,7 +83,11 @@ impl Node {
         if check.under_way == 0
             && let Some(check) = self.joins.checks.remove(&op)
         {
-            self.join(op, check.trusted, check.replay_events, turn);
+            // Serf finds its cluster again by a reconnect, which skips no event.
+            let past = &self.serf.catch_up;
+            let is_member = !past.is_new && past.before_leave.is_none();
+            let skips_none = is_member && Correction::History.holds(self.config.rules());
+            self.join(op, check.trusted, check.replay_events || skips_none, turn);
         }
     }
 

@@ -8,11 +8,10 @@ use crate::layer::Action;
 use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::{PushPullHeader, PushPullNode};
 use crate::pool::{NodeId, Pool, Vsn};
-use crate::serf::state::OldEvents;
 use crate::stats::{DropReason, bump};
 use crate::swim::{RemoteEntry, RemoteVersions};
 use crate::trace::{MemberState, Trace};
-use crate::wire::serf::{State, decode_state_knowing};
+use crate::wire::serf::decode_state_knowing;
 use crate::wire::swim::{PushPull, PushPullNodes, encode_push_pull_header};
 use crate::wire::told::Tables;
 
@@ -213,6 +212,10 @@ impl Node {
             return;
         };
         let old = self.old_events(join, &state, turn.pool);
+        if Correction::AddedEvents.holds(self.config.rules()) && self.serf_skips_events(join) {
+            let floor = &mut self.serf.catch_up.added_below;
+            *floor = state.clocks.event.max(*floor);
+        }
         // Joins and departures of this exchange come before what the Serf state says about them.
         self.carry_out(turn);
         let same = state.knows_statuses() && self.is_said(|_| true);
@@ -221,45 +224,6 @@ impl Node {
         let answer = self.joins.asked.is_empty().then_some(margin);
         let (serf, swim, mut cx) = self.serf(turn);
         serf.merge_state(&state, old, same, answer, swim, &mut cx);
-    }
-
-    /// To be called while Serf's records do not have the members of `state` yet.
-    fn old_events(&self, join: bool, state: &State<'_>, pool: &Pool) -> OldEvents {
-        let serf = &self.serf;
-        // A peer that knows a newcomer already may exchange states with it before its own join is answered.
-        let concerns_join = join || serf.is_newcomer();
-        let is_own = |(name, _)| {
-            serf.shows_own_cluster(name, &self.swim, pool)
-                || serf.catch_up.is_resumed && self.rejoin.remembers(name)
-        };
-        if self.config.rules().catch_up_events
-            && (concerns_join || serf.catch_up.is_new)
-            && serf.may_have_missed_events()
-            && state.status_ltimes().flatten().any(is_own)
-        {
-            OldEvents::CatchUp
-        } else if self.skips_events(join, state, pool) {
-            OldEvents::Skip
-        } else {
-            OldEvents::Deliver
-        }
-    }
-
-    /// Whether the events of a peer were sent before this node was a member of its cluster.
-    fn skips_events(&self, join: bool, state: &State<'_>, pool: &Pool) -> bool {
-        let (past, is_asked) = (&self.serf.catch_up, self.joins.ignores_old_events());
-        if !Correction::OwnEvents.holds(self.config.rules()) {
-            return (join || self.serf.is_newcomer()) && is_asked;
-        }
-        if past.is_new || past.before_leave.is_some_and(|it| it < state.clocks.event) {
-            return is_asked || self.joins.asked.is_empty() && !past.replays;
-        }
-        let me = pool.name(self.swim.me());
-        let is_listed = || {
-            state.status_ltimes().flatten().any(|it| it.0 == me)
-                && state.left_members().flatten().all(|it| it != me)
-        };
-        join && is_asked && (self.joins.has_first() || !is_listed())
     }
 
     /// Whether the own state is still as it was last written, and that was as `matches` says.

@@ -15,6 +15,7 @@ use crate::pool::{NodeId, Pool, ProfileId};
 use crate::stats::{DropReason, bump_by};
 use crate::time::Instant;
 use crate::timers::TimerKind;
+use crate::wire::standing;
 use crate::wire::stream::{
     StreamError, StreamMessage, abridged_len, encode_stream_cached, goes_plain,
 };
@@ -449,6 +450,7 @@ impl Node {
         if self.swim.is_silent_towards(&ping.source, turn.pool) {
             return false;
         }
+        self.serf.catch_up.is_sought |= ping.node.is_empty() && ping.seq_no == standing::SEQ_NO;
         turn.scratch.message.clear();
         let message = &mut turn.scratch.message;
         match self.standing_for(&ping, turn.pool) {

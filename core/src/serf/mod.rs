@@ -216,6 +216,7 @@ impl Serf {
     ) {
         if !self.holds_event(event.ltime, message, cx) {
             self.take_user_event(event, message, swim, cx);
+            self.run_if_withheld(event, cx);
         }
     }
 

@@ -8,6 +8,7 @@ use crate::config::rule_table::Correction;
 use crate::config::{Config, Mutant};
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, QueryEvent, UserEvent};
 use crate::layer::{Action, SwimCx};
+use crate::note::Note;
 use crate::pool::{NodeId, ProfileId};
 use crate::serf::Serf;
 use crate::serf::coalesce::{MemberCoalescer, UserCoalescer};
@@ -172,7 +173,10 @@ impl Serf {
             }
             Some(coalescer) => {
                 if Correction::LateEvents.holds(cx.config.rules()) {
-                    if self.events.is_superseded(&event, path) {
+                    let may_drop = ltime < self.catch_up.added_below
+                        || !Correction::AddedEvents.holds(cx.config.rules());
+                    if may_drop && self.events.is_superseded(&event, path) {
+                        cx.note(|| Note::EventSuperseded { name: event.name, ltime });
                         return;
                     }
                     cx.actions.extend(

@@ -178,7 +178,9 @@ impl Serf {
         let is_known =
             standing.is_some_and(|it| it.knows_caller) || is_failed && is_same || has_same_seeds;
         let is_trusted = is_known || has_moved || !seeds.has_met;
-        let may_be_restarted = is_fresh && (is_same || is_failed || is_new);
+        // The name may have been pointed at the first host of another cluster. Only a node that has lost all members follows it.
+        let follows = is_new && (swim.alive_len() <= 1 || !Correction::NewSeeds.holds(rules));
+        let may_be_restarted = is_fresh && (is_same || is_failed || follows);
         // Beside a live seed, a lone agent whose own seeds do not lead here may be the first of another cluster.
         let may_be_founder = has_seed && standing.is_some_and(|it| it.seed_list.is_some());
         let is_settled =

@@ -15,12 +15,19 @@ use crate::swim::Swim;
 use crate::trace::EventPath;
 use crate::wire::serf::{State, StateEncoder, StatusLTimes};
 
+/// After so many push/pulls, a Lamport time of the history without an event is taken to have none. Other hosts may still use it.
+const HISTORY_MERGES: u8 = 16;
+
 /// What a merge does with the peer's buffered events.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum OldEvents {
     /// A join without replay.
     Skip,
     Deliver,
+    /// Keep them and pass them on as Serf does, but run them only after a join with replay.
+    Withhold,
+    /// The same for the Lamport times of that history for which no peer has offered an event yet.
+    WithholdRest,
     /// The node is back in its cluster: deliver them, and report those that the peer does not have.
     CatchUp,
 }
@@ -106,8 +113,13 @@ impl Serf {
         if old == OldEvents::Skip && sane_events {
             self.events.ignore_before(clocks.event);
         }
+        if old == OldEvents::Withhold && sane_events {
+            self.catch_up.history_below = clocks.event;
+            self.catch_up.history_merges = HISTORY_MERGES;
+        }
+        self.catch_up.history_merges -= u8::from(old == OldEvents::WithholdRest);
         if !cx.config.is_mutant(Mutant::PushPullIgnored) {
-            self.merge_events(state, cx);
+            self.merge_events(state, old, cx);
         }
         // A seed list may name this node itself.
         if swim.has_peers() && sane {
@@ -119,8 +131,8 @@ impl Serf {
     }
 
     /// Delivers the user events that are new here. The state lists them by slot of a ring, which wraps around.
-    fn merge_events(&mut self, state: &State<'_>, cx: &mut SwimCx<'_>) {
-        let mut news = Vec::new();
+    fn merge_events(&mut self, state: &State<'_>, old: OldEvents, cx: &mut SwimCx<'_>) {
+        let (mut news, mut history) = (Vec::new(), Vec::new());
         for event in state.events() {
             let Ok((ltime, name, payload)) = event else {
                 cx.stats.drop(DropReason::Decode);
@@ -128,8 +140,12 @@ impl Serf {
             };
             // Whether it may be coalesced is not carried, and it is not gossiped again.
             let message = UserEventMessage { ltime, name, payload, coalesce: false };
-            news.extend(self.events.receive(&message, cx.stats));
+            match self.events.receive(&message, cx.stats) {
+                Some(_) if self.is_history(ltime, old) => history.push(self.unrun(ltime, cx)),
+                event => news.extend(event),
+            }
         }
+        self.catch_up.withheld.extend(history);
         if cx.config.rules().ordered_events {
             news.order_by_key(|event| event.ltime);
         }

@@ -9,6 +9,7 @@ use uwasa_core::note::Note;
 use uwasa_core::pool::NodeId;
 use uwasa_core::retry::Step;
 use uwasa_sim_base::{Nanos, NodeIndex};
+use uwasa_sim_scenario::Script;
 
 use super::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
 
@@ -100,8 +101,9 @@ pub struct Driver {
 }
 
 impl Driver {
-    pub(crate) const fn of(is_buggified: bool, host: NodeIndex) -> Self {
-        Self { listens: is_buggified, replays: is_buggified && host % 4 == 2 }
+    pub(crate) fn of(is_buggified: bool, script: &Script, host: NodeIndex) -> Self {
+        let replays = is_buggified && host % 4 == 2 || script.replaying.contains(&host);
+        Self { listens: is_buggified, replays }
     }
 }
 

@@ -38,6 +38,9 @@ pub(super) fn with_joins(mut datacenter: Datacenter) -> Datacenter {
     if !datacenter.arrivals.is_empty() {
         change ^= xxh3_64(format!("{:?}", datacenter.arrivals).as_bytes());
     }
+    if datacenter.script != crate::Script::default() {
+        change ^= xxh3_64(format!("{:?}", datacenter.script).as_bytes());
+    }
     datacenter.scenario.config_hash ^= change;
     datacenter
 }
@@ -156,6 +159,7 @@ mod tests {
         let first = Vec::from_iter(first).join(", ");
         for (config, pinned) in [
             ("release = '0.1.4'", 0x3abe_7369_6937_8ae1),
+            ("release = '0.1.5'", 0xc5c4_dc3d_ce3f_5053),
             ("rules = 'serf'", 0xac76_e658_1785_19be),
             ("legacy_rules = true", 0x02a7_299b_f603_6bf6),
             ("legacy_rules = true, heal_in_turns = true", 0xc975_8705_bdba_78a0),

@@ -30,6 +30,7 @@ mod parse;
 mod peers;
 mod problem;
 mod sampling;
+mod script;
 mod select;
 mod servers;
 mod settings;
@@ -61,6 +62,7 @@ pub use objective::words::{NO_REGION, in_zone};
 pub use objective::{Measure, Objective, P99, Scale};
 pub use parse::parse_seeds;
 pub use problem::{Message, ScenarioErrors};
+pub use script::Script;
 pub(crate) use servers::Loads;
 pub use servers::{
     AclPlan, Action, ActionKind, AgentSettings, AimedFault, ApiClients, ApiPart, Check, Clients,

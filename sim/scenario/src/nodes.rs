@@ -12,7 +12,7 @@ use super::fault::refuse_after_end;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
 use super::select::Names;
-use super::{peers, servers, tags};
+use super::{peers, script, servers, tags};
 use crate::{Claim, Claimed, Nanos, NodeIndex, NodeSpec};
 
 /// Most nodes of one scenario.
@@ -48,6 +48,7 @@ pub(super) struct Taker {
 pub(super) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
+    script: &mut script::Draft,
     problems: &mut Problems<'_>,
 ) -> Nodes {
     let field = root.required("nodes", "nodes = 10", problems);
@@ -67,7 +68,7 @@ pub(super) fn read(
     let mut seen = BTreeSet::new();
     let (mut claims, mut like_serf, mut arrivals) = (Vec::new(), Vec::new(), Arrivals::default());
     for field in blocks.unwrap_or_default() {
-        match block(&field, &mut specs, &mut arrivals, &around, problems) {
+        match block(&field, &mut specs, &mut arrivals, script, &around, problems) {
             Some((Block::Nodes(nodes), serf_rules)) => {
                 let ruled = nodes.iter().filter(|_| serf_rules);
                 like_serf.extend(ruled.map(|node| names.name(*node).to_owned()));
@@ -343,6 +344,7 @@ fn block(
     field: &Field<'_>,
     specs: &mut [NodeSpec],
     arrivals: &mut Arrivals,
+    script: &mut script::Draft,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
 ) -> Option<(Block, bool)> {
@@ -373,7 +375,7 @@ fn block(
             .map(|spec| NodeSpec { region: region.unwrap_or(0), tags, ..spec })
             .map(|spec| (Block::Claim(peers::with(spec, peers)), serf_rules));
     }
-    let arrival = arrivals::Keys::take(&mut table);
+    let (arrival, flags) = (arrivals::Keys::take(&mut table), script::Keys::take(&mut table));
     let nodes = if let Some(group) = table.field("nodes") {
         let hint = "it is for a block about one node, with `name`";
         table.finish(&["name", "addr", "advertise"].map(|key| (key, hint)), problems);
@@ -384,6 +386,7 @@ fn block(
         vec![node?]
     };
     arrivals.add(arrival, &nodes, around.duration, problems);
+    script.add_nodes(flags, &nodes, problems);
     for node in &nodes {
         let Some(spec) = specs.get_mut(*node as usize) else { continue };
         spec.region = region.unwrap_or(spec.region);

@@ -12,7 +12,7 @@ use super::federation::{self, Part};
 use super::field::{Field, Table};
 use super::invariants::INVARIANTS;
 use super::problem::{Problems, ScenarioErrors};
-use super::{expect, hash, lives, network, nodes, servers, settings, start, work};
+use super::{expect, hash, lives, network, nodes, script, servers, settings, start, work};
 use crate::{Datacenter, Nanos, Scenario, Servers, Source, Spec, Start};
 
 /// Most seeds of one run.
@@ -90,11 +90,12 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         .and_then(|field| field.positive(problems));
     let series_bucket = series_bucket(&mut table, duration, problems);
     let compare_with_serf = flag(&mut table, "compare_with_serf", problems);
+    let mut script = script::Draft::default();
     let nodes::Nodes { specs, names, regions, takers, like_serf, arrivals } =
-        nodes::read(&mut table, duration, problems);
+        nodes::read(&mut table, duration, &mut script, problems);
     let mut settings = settings::read(&mut table, problems);
     let network = network::read(&mut table, &regions, problems);
-    let start = start::read(&mut table, duration, &names, problems);
+    let start = start::read(&mut table, duration, &names, &mut script, problems);
     let (faults, fault_variants) =
         fault::read(&mut table, duration, &names, arrivals.crashes, problems);
     let servers =
@@ -103,7 +104,8 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);
     let around = work::Around { duration, names: &names, specs: &specs, config: &settings.config };
-    let workload = work::read(&mut table, &around, arrivals.leaves, problems);
+    let workload = work::read(&mut table, &around, arrivals.leaves, &mut script, problems);
+    let script = script.finish(&workload, servers.is_some(), problems);
     if let Start::Warm = start {
         let members = specs.partition_point(|spec| spec.claim.is_none());
         settings.check_warm(&specs[..members], problems);
@@ -144,7 +146,7 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
     let has_token_clients = servers.as_ref().is_some_and(|it| !it.tokens.is_empty());
     let (servers, arrivals) = (servers.map(Into::into), arrivals.boots);
     let plain = Datacenter { has_token_clients, compare_with_serf, ..settings.apply_to(scenario) };
-    let judged = Datacenter { of_reachable, figure_bounds, ..plain };
+    let judged = Datacenter { of_reachable, figure_bounds, script, ..plain };
     Some(hash::with_joins(Datacenter { servers, fault_variants, arrivals, ..judged }))
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use uwasa_core::config::{Config, StateRules};
 
-use super::{FaultKind, FigureBound, Nanos, NodeIndex, Scenario, Servers, Variants};
+use super::{FaultKind, FigureBound, Nanos, NodeIndex, Scenario, Script, Servers, Variants};
 
 /// Everything that a scenario file and its `--set` values describe.
 #[derive(Clone, Debug)]
@@ -36,6 +36,7 @@ pub struct Datacenter {
     pub sampled_from: Option<usize>,
     /// The members that boot later than the start plan says, with their times.
     pub arrivals: BTreeMap<NodeIndex, Nanos>,
+    pub script: Script,
     /// The positions in `expects` of those that count only the nodes which the sender can reach.
     pub of_reachable: Vec<usize>,
     pub figure_bounds: Vec<FigureBound>,
@@ -103,6 +104,7 @@ impl Datacenter {
         Self {
             legacy_joins: scenario.config.rules().selects_earlier_release(),
             arrivals: BTreeMap::new(),
+            script: Script::default(),
             of_reachable: Vec::new(),
             figure_bounds: Vec::new(),
             scenario,

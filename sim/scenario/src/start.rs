@@ -3,6 +3,7 @@
 use super::document::Value;
 use super::field::{Field, Table};
 use super::problem::Problems;
+use super::script;
 use super::select::Names;
 use super::units::format_duration;
 use crate::{JoinPlan, Nanos, Start};
@@ -30,6 +31,7 @@ pub(super) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
     names: &Names,
+    script: &mut script::Draft,
     problems: &mut Problems<'_>,
 ) -> Start {
     let Some(field) = root.field("start") else { return Start::Warm };
@@ -41,13 +43,14 @@ pub(super) fn read(
     }
     let wanted = "\"warm\", \"cold\" or a table such as { kind = \"cold\", stagger = \"10s\" }";
     let Some(table) = field.table(wanted, problems) else { return Start::Warm };
-    from_table(table, duration, names, problems)
+    from_table(table, duration, names, script, problems)
 }
 
 fn from_table(
     mut table: Table<'_>,
     duration: Option<Nanos>,
     names: &Names,
+    script: &mut script::Draft,
     problems: &mut Problems<'_>,
 ) -> Start {
     let kind = table
@@ -55,7 +58,7 @@ fn from_table(
         .and_then(|field| field.word(&KINDS, problems));
     if let Some(Kind::Warm) = kind {
         let hint = "a warm start has no joins: it is for kind = \"cold\"";
-        let keys = ["stagger", "join", "discover_limit", "join_after", "retry"];
+        let keys = ["stagger", "join", "discover_limit", "join_after", "retry", "moves"];
         table.finish(&keys.map(|key| (key, hint)), problems);
         return Start::Warm;
     }
@@ -74,6 +77,13 @@ fn from_table(
     let join = table.field("join").and_then(|field| join_plan(&field, limit, names, problems));
     if let (Some(field), Some(JoinPlan::Seeds(_))) = (&limit_field, &join) {
         field.refuse("has no effect: `join` names the nodes, so nothing is discovered", problems);
+    }
+    match table.field("moves") {
+        Some(field) if matches!(join, Some(JoinPlan::Seeds(_))) => {
+            script.add_moves(&field, duration, names, problems);
+        }
+        Some(field) => field.refuse("needs the seeds that move: add join = \"host1\"", problems),
+        None => {}
     }
     let join_after = table.field("join_after").and_then(|field| {
         let wait = field.duration(problems)?;

@@ -16,8 +16,8 @@ use super::fault::{Placed, read_at};
 use super::field::{Field, Table};
 use super::problem::Problems;
 use super::select::Names;
-use super::servers;
 use super::units::format_duration;
+use super::{script, servers};
 use crate::{Nanos, NodeIndex, NodeSpec, Work, WorkKind};
 
 const KINDS: [&str; 7] = ["event", "query", "leave", "join", "set_tags", "keys", "force_leave"];
@@ -42,6 +42,7 @@ pub(super) fn read(
     root: &mut Table<'_>,
     around: &Around<'_>,
     mut workload: Vec<Placed<Work>>,
+    script: &mut script::Draft,
     problems: &mut Problems<'_>,
 ) -> Vec<Placed<Work>> {
     let blocks = root.field("work").and_then(|field| field.list("[[work]] blocks", problems));
@@ -51,7 +52,9 @@ pub(super) fn read(
         }
         let table = field.table("a [[work]] block", problems);
         let read = table.and_then(|table| read_one(table, around, problems));
-        for value in read.into_iter().flatten() {
+        let Some((read, is_flagged)) = read else { continue };
+        script.flagged_blocks.extend(is_flagged.then(|| field.path.clone()));
+        for value in read {
             workload.push(Placed { place: field.place(), path: field.path.clone(), value });
         }
     }
@@ -92,17 +95,22 @@ fn refuse_twins(workload: &[Placed<Work>], problems: &mut Problems<'_>) {
     }
 }
 
+/// Also returns whether the block has `replay` or `coalesce`.
 fn read_one(
     mut table: Table<'_>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
-) -> Option<Vec<Work>> {
+) -> Option<(Vec<Work>, bool)> {
     let at = read_at(&mut table, around.duration, problems);
     let every = table.field("every");
     let count = table.field("count");
     let times = count.as_ref().map_or(Some(1), |field| repeat::times(field, problems));
+    let mut flag = Some(false);
     let kind = match table.exactly_one(&ALL_KINDS.concat(), problems) {
-        Some(("event", field)) => event(&field, &mut table, times?, around, problems),
+        Some(("event", field)) => {
+            flag = switch(&mut table, "coalesce", problems);
+            event(&field, &mut table, times?, around, problems)
+        }
         Some(("query", field)) => {
             query::read(&field, &mut table, times?, around, problems).map(WorkKind::Query)
         }
@@ -118,6 +126,7 @@ fn read_one(
         Some(("keys", field)) => admin::keys(&field, &mut table, around, problems),
         Some(("force_leave", field)) => admin::force_leave(&field, &mut table, around, problems),
         Some(("join", field)) => {
+            flag = switch(&mut table, "replay", problems);
             let nodes = around.names.select(&field, problems);
             let seeds = table
                 .required("to", "to = [\"host1\"], the nodes to join", problems)
@@ -129,9 +138,12 @@ fn read_one(
     table.finish(&HINTS, problems);
     let work = Work { at: at?, kind: kind? };
     repeat::expand(work, every.as_ref(), count.as_ref().zip(times), around.duration, problems)
+        .zip(flag)
 }
 
-const HINTS: [(&str, &str); 16] = [
+const HINTS: [(&str, &str); 18] = [
+    ("coalesce", "it is for `event`"),
+    ("replay", "it is for `join`"),
     ("payload", "it is for `event` and `query`"),
     ("from", "it is for `event`, `query`, `keys` and `force_leave`; a join uses `to`"),
     (

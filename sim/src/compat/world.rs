@@ -140,7 +140,7 @@ impl<'a> World<'a> {
     fn start(scenario: &'a Scenario, seed: u64, extra: Option<Box<dyn Observer + 'a>>) -> Self {
         let datacenter = scenario.to_datacenter();
         // The world must borrow from the caller, not from `datacenter`.
-        let Setup { servers, variants, legacy_joins, buggify, arrivals, key, .. } =
+        let Setup { servers, variants, legacy_joins, buggify, arrivals, script, key, .. } =
             Setup::new(&datacenter, seed, 0);
         let setup = Setup {
             scenario,
@@ -152,6 +152,7 @@ impl<'a> World<'a> {
             buggify,
             buggify_driver: datacenter.buggify_driver,
             arrivals,
+            script,
         };
         let oracle = Oracle::new(scenario, 0, &mut setup.sample_rng());
         let world = monitor::start(

@@ -33,6 +33,21 @@ fn the_search_finds_the_losses_of_earlier_rules() {
 }
 
 #[test]
+fn pairs_of_runs_differ_under_the_rules_of_0_1_5_and_not_under_todays() {
+    let dir = folder("audit-pairs");
+    for (seed, difference) in PAIRS {
+        let search = |more: &[&str]| {
+            sim(&dir, &[&["audit", "pairs", "--seed", seed, "--count", "1"], more].concat())
+        };
+        let old = search(&["--set", "config.release='0.1.5'"]);
+        let found = text(&old.stdout);
+        assert!(old.status.code() == Some(1) && found.contains(difference), "{seed}: {found}");
+        assert!(found.contains("[[node]]"), "it is not shrunk: {found}");
+        assert_eq!(search(&[]).status.code(), Some(0), "{seed}");
+    }
+}
+
+#[test]
 fn a_scenario_of_the_search_can_be_printed_and_run() {
     let dir = folder("audit-print");
     std::fs::write(dir.join("case.toml"), sim(&dir, &["audit", "rules", "--print", "2"]).stdout)

@@ -52,6 +52,7 @@ impl Driver {
                 Note::MassFailure { failed, live } => mass_failure::began(failed, live),
                 Note::MassFailureEnded => mass_failure::ended(),
                 Note::EventsLost { count } => events_lost(count),
+                Note::EventSuperseded { name, ltime } => event_superseded(&name, ltime),
                 Note::Unanswered { nodes } => self.unanswered = nodes,
                 Note::PathAcked { node } => self.path_tests.acked(node, Path::Datagram),
                 Note::StreamPinged { node, outcome: StreamPing::Acked } => {
@@ -186,6 +187,14 @@ fn events_lost(count: u64) {
         target: "serf",
         "Missed user events while down or cut off, {count} of which are no longer in the peer's buffer. \
          Unless another member has them, they are lost: send them again if this host needs them"
+    );
+}
+
+fn event_superseded(name: &str, ltime: u64) {
+    tracing::warn!(
+        target: "serf",
+        "Not running the missed user event {name:?} of Lamport time {ltime}: a newer event of that name has arrived first. \
+         Send events with -coalesce=false if each one counts"
     );
 }
 

@@ -125,16 +125,38 @@ fn a_new_member_that_is_dialed_gets_old_events_only_with_replay() {
 }
 
 #[test]
-fn only_the_member_that_claimed_an_event_clock_catches_up_from_it() {
+fn an_announcement_before_the_join_reaches_each_new_seed() {
+    let mut wire = quiet(Options::lan(), 1);
+    wire.start_as(1, "n1");
+    wire.start_as(2, "n2");
+    wire.spread_events(1);
+    wire.join_without_replay(0, &[1, 2]);
+    assert_eq!([1, 2].map(|it| wire.user_events(it)), [1, 1]);
+}
+
+#[test]
+fn history_that_the_first_peer_lacks_is_withheld_too_until_a_join_asks_for_it() {
+    let mut wire = joined_after(Options::lan(), 3);
+    wire.start_as(3, "n3");
+    wire.join_without_replay(2, &[3]);
+    wire.join_without_replay(0, &[3]);
+    assert_eq!((wire.node(3).alive_len(), wire.user_events(3)), (4, 0));
+    wire.command(3, Command::Join { seeds: vec![addr(0)], replay_events: true });
+    wire.run(seconds(3));
+    assert_eq!(wire.user_events(3), 3);
+}
+
+#[test]
+fn only_the_member_that_wrote_a_snapshot_catches_up_from_its_event_clock() {
     let mut claim = Vec::new();
     write_claim("n2", &mut claim);
     assert_eq!(claim, b"# events of n2\n");
     for (tail, expected) in [
         ("# events of n2\n", 3),
         ("# events of image\n", 0),
-        // Go's agent wrote the file, or has run on it since.
+        // Go's agent wrote the file on another host, or has run on it here.
         ("", 0),
-        ("# events of n2\nalive: n2 10.0.0.2:7946\n", 0),
+        ("# events of n2\nalive: n2 10.0.0.2:7946\n", 3),
     ] {
         let mut wire = quiet(with_snapshot(), 2);
         wire.spread_events(5);

@@ -79,12 +79,12 @@ fn a_seed_that_returns_alone_is_joined_at_the_second_check() {
 }
 
 #[test]
-fn a_new_address_behind_a_seed_name_is_joined_only_if_it_is_alone() {
+fn a_new_address_behind_a_seed_name_is_joined_only_if_both_sides_are_alone() {
     for (has_left, has_company, its_seeds, is_joined) in [
         (true, false, &[2][..], true),
         (true, true, &[2], false),
         (false, false, &[2], false),
-        (false, false, &[], true),
+        (false, false, &[], false),
         (false, true, &[], false),
     ] {
         let mut wire = if has_left { seed_has_left(2) } else { quiet(Options::lan(), 2) };

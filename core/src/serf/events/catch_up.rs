@@ -3,15 +3,21 @@
 //! docs/protocol.md, "Missed events". Every state exchange carries them. A join skips them only if the node is new to the cluster.
 
 use core::ops::Range;
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use super::UserEvents;
+use crate::event::UserEvent;
 use crate::layer::SwimCx;
+use crate::msg::serf::UserEventMessage;
 use crate::note::Note;
 use crate::pool::Pool;
 use crate::serf::Serf;
+use crate::serf::state::OldEvents;
+use crate::stats::bump;
 use crate::swim::Swim;
+use crate::trace::EventPath;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct CatchUp {
@@ -28,6 +34,24 @@ pub(crate) struct CatchUp {
     /// The newest event from before a leave, until a peer has seen any event. Members that restart together may meet each other first.
     #[serde(default)]
     pub(crate) before_leave: Option<u64>,
+    /// The snapshot is this member's, but Serf or an early release wrote it last. Its event clock counts as it does in Serf.
+    #[serde(default)]
+    pub(crate) has_own_snapshot: bool,
+    /// Another member has asked who runs at this seed's address. Only Uwasa's rules do that.
+    #[serde(default)]
+    pub(crate) is_sought: bool,
+    /// Serf would have skipped the events below this Lamport time at a join. Only the catch-up runs one of them.
+    #[serde(default)]
+    pub(crate) added_below: u64,
+    /// The event clock of the established cluster that has dialed this node first.
+    #[serde(default)]
+    pub(crate) history_below: u64,
+    /// So many further push/pulls may bring events of that history which the first peer has lacked.
+    #[serde(default)]
+    pub(crate) history_merges: u8,
+    /// The buffered events that have not run, each as its Lamport time and its position among the events of that time.
+    #[serde(default)]
+    pub(in crate::serf) withheld: BTreeSet<(u64, usize)>,
 }
 
 impl Serf {
@@ -53,6 +77,61 @@ impl Serf {
         if self.catch_up.is_new { self.events.ltime_min } else { self.events.time() }
     }
 
+    pub(in crate::serf) fn is_history(&self, ltime: u64, old: OldEvents) -> bool {
+        let past = &self.catch_up;
+        let is_open = || past.withheld.range((ltime, 0)..=(ltime, usize::MAX)).next().is_none();
+        old == OldEvents::Withhold
+            || old == OldEvents::WithholdRest && ltime < past.history_below && is_open()
+    }
+
+    /// The event that was buffered last at this Lamport time does not run. Returns its place in the buffer.
+    pub(in crate::serf) fn unrun(&self, ltime: u64, cx: &mut SwimCx<'_>) -> (u64, usize) {
+        cx.stats.events_delivered = cx.stats.events_delivered.saturating_sub(1);
+        (ltime, self.events.slot(ltime).map_or(0, |it| it.events.len() - 1))
+    }
+
+    /// An event that is still gossiped is no history. It may be the announcement of a host that has just joined another seed.
+    pub(in crate::serf) fn run_if_withheld(
+        &mut self,
+        message: &UserEventMessage<'_>,
+        cx: &mut SwimCx<'_>,
+    ) {
+        if self.catch_up.withheld.is_empty() {
+            return;
+        }
+        let (ltime, payload) = (message.ltime, message.payload.unwrap_or_default());
+        let position = self.events.slot(ltime).and_then(|slot| {
+            slot.events.iter().position(|it| *it.0 == *message.name && it.1 == payload)
+        });
+        if let Some(place) = position.and_then(|it| self.catch_up.withheld.take(&(ltime, it))) {
+            self.run_withheld(place, message.coalesce, EventPath::Gossip, cx);
+        }
+    }
+
+    /// Runs the withheld events, except those that would undo a newer one.
+    pub(crate) fn replay_withheld(&mut self, cx: &mut SwimCx<'_>) {
+        let added_below = core::mem::replace(&mut self.catch_up.added_below, u64::MAX);
+        for place in core::mem::take(&mut self.catch_up.withheld) {
+            self.run_withheld(place, false, EventPath::PushPull, cx);
+        }
+        (self.catch_up.added_below, self.catch_up.history_below) = (added_below, 0);
+    }
+
+    fn run_withheld(
+        &mut self,
+        (ltime, position): (u64, usize),
+        coalesce: bool,
+        path: EventPath,
+        cx: &mut SwimCx<'_>,
+    ) {
+        let oldest = self.events.time().saturating_sub(self.events.slots.into());
+        let slot = self.events.slot(ltime).filter(|_| ltime >= oldest);
+        if let Some((name, payload)) = slot.and_then(|it| it.events.get(position)).cloned() {
+            bump(&mut cx.stats.events_delivered);
+            self.deliver_user(UserEvent { ltime, name, payload, coalesce }, path, cx);
+        }
+    }
+
     /// The state of a peer was merged. `missed`: the Lamport times that it should have supplied.
     pub(in crate::serf) fn end_catch_up(
         &mut self,
@@ -63,7 +142,9 @@ impl Serf {
             cx.note(|| Note::EventsLost { count });
         }
         let is_first = core::mem::take(&mut self.catch_up.is_new) && !self.catch_up.is_resumed;
-        self.record_skipped_events(self.events.ltime_min.saturating_sub(1), is_first, cx);
+        // The snapshot counts withheld events as handled, or the catch-up of the next process would run them.
+        let skipped = self.events.ltime_min.max(self.catch_up.history_below).saturating_sub(1);
+        self.record_skipped_events(skipped, is_first, cx);
     }
 }
 

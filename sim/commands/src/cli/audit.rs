@@ -5,7 +5,7 @@ use uwasa_sim_base::{count, counted, grouped};
 
 use super::{Console, Exit, interrupt, start_threads};
 use crate::program::Program;
-use crate::study::audit::{rules, why};
+use crate::study::audit::{pairs, rules, why};
 
 const RULES_HELP: &str = "\
 Measures, of which less is better:
@@ -28,6 +28,18 @@ of the hosts follow Serf's rules). A prefix selects one: mixed:restart.
 
 Exits with 1 if Uwasa's rules are significantly worse in a way that --accept does not name.";
 
+const PAIRS_HELP: &str = "\
+Each scenario has a few hosts on a network without loss, and the operations of start scripts:
+events before, beside and after a join, joins with replay, reboots, cuts, and a seed's name that
+moves. It runs under both rules. These are differences:
+  missed   a host runs an event only under Serf's rules
+  foreign  it runs one only under Uwasa's, although it was no member when that was sent
+  merged   two clusters that were never one merge only under Uwasa's rules
+  split    two hosts are one cluster only under Serf's rules
+
+A repeat is no miss, nor is history that a host without -replay has not asked for.
+The first differences are shrunk to small scenarios, for `sim run`. Exits with 1 if there is any.";
+
 /// The shares of right and wrong causes that `why` must keep.
 const RIGHT_MIN: f64 = 0.9;
 const WRONG_MAX: f64 = 0.02;
@@ -37,7 +49,7 @@ const WRONG_MAX: f64 = 0.02;
 pub(super) struct AuditArgs {
     #[command(subcommand)]
     subject: Subject,
-    /// Number of random scenarios; defaults to 6,000 for `rules` and 2,000 for `why`
+    /// Number of random scenarios; defaults to 6,000 for `rules`, 1,000 for `pairs` and 2,000 for `why`
     #[arg(long, global = true, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     count: Option<u64>,
     /// Seed of the first scenario
@@ -59,6 +71,13 @@ enum Subject {
     /// Find the situations in which Uwasa's gossip rules are worse than Serf's
     #[command(after_help = RULES_HELP)]
     Rules(RulesArgs),
+    /// Check run by run that no host is worse off under Uwasa's gossip rules than under Serf's
+    #[command(after_help = PAIRS_HELP)]
+    Pairs {
+        /// Print the scenario of this seed, for `sim run`, instead of searching
+        #[arg(long, value_name = "S")]
+        print: Option<u32>,
+    },
     /// Score the causes that the agents' `why` names; exits with 1 below 90 % right or above 2 % wrong
     Why,
 }
@@ -109,7 +128,11 @@ pub(super) fn audit(args: &AuditArgs, program: &Program, console: &mut Console) 
         return Exit::Failed;
     }
     let seeds = u64::from(args.seed)..;
-    let default = if matches!(args.subject, Subject::Why) { 2_000 } else { 6_000 };
+    let default = match args.subject {
+        Subject::Rules(_) => 6_000,
+        Subject::Pairs { .. } => 1_000,
+        Subject::Why => 2_000,
+    };
     let count = usize::try_from(args.count.unwrap_or(default)).unwrap_or(usize::MAX);
     let done = match &args.subject {
         Subject::Rules(RulesArgs { print: Some(seed), .. }) => {
@@ -128,6 +151,15 @@ pub(super) fn audit(args: &AuditArgs, program: &Program, console: &mut Console) 
                 &interrupt::listen("finished scenarios are judged"),
             )
             .map(|found| show_rules(&found, &wanted.accept, args.json, console))
+        }
+        Subject::Pairs { print: Some(seed) } => {
+            console.lines(&pairs::scenario_text((*seed).into()));
+            return Exit::Met;
+        }
+        Subject::Pairs { print: None } => {
+            let seeds: Vec<_> = seeds.take(count).collect();
+            pairs::search(&seeds, &args.sets, &interrupt::listen("finished scenarios are judged"))
+                .map(|found| show_pairs(&found, args.json, console))
         }
         Subject::Why => {
             let seeds: Vec<_> = seeds.take(count).collect();
@@ -183,6 +215,20 @@ fn show_rules(
         ));
     }
     if unlisted == 0 { Exit::Met } else { Exit::Missed }
+}
+
+fn show_pairs(found: &pairs::Findings, is_json: bool, console: &mut Console) -> Exit {
+    if is_json {
+        console.json(serde_json::json!(found));
+    } else {
+        for it in &found.differences {
+            console.line(format!("DIFFERENT  seed {}: {}", it.seed, it.difference.text));
+            it.scenario.iter().for_each(|text| console.lines(&format!("\n{text}\n")));
+        }
+        let differences = counted(found.differences.len(), "difference");
+        console.line(format!("{}: {differences}", counted(found.pairs, "pair")));
+    }
+    if found.differences.is_empty() { Exit::Met } else { Exit::Missed }
 }
 
 fn show_why(rows: &[why::Row], is_json: bool, console: &mut Console) -> Exit {

@@ -42,7 +42,7 @@ pub(super) fn checker(name: &str, scenario: &Datacenter) -> Box<dyn GossipChecke
         "ack_identity" => Box::new(ack_identity::Checker::new(scenario)),
         "clusters_apart" => Box::new(clusters_apart::Checker::new(scenario)),
         "isolation" => Box::<isolation::Checker>::default(),
-        "convergence" => Box::<convergence::Checker>::default(),
+        "convergence" => Box::new(convergence::Checker::new(scenario)),
         "detection" => Box::<detection::Checker>::default(),
         "dissemination" => Box::<dissemination::Checker>::default(),
         "calm" => Box::new(calm::Checker::new(scenario)),

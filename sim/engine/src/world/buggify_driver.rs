@@ -26,8 +26,8 @@ impl BuggifyDriver {
 }
 
 impl World<'_> {
-    pub(super) const fn driver_of(&self, node: NodeIndex) -> Driver {
-        Driver::of(self.buggify_driver.is_some(), node)
+    pub(super) fn driver_of(&self, node: NodeIndex) -> Driver {
+        Driver::of(self.buggify_driver.is_some(), &self.script, node)
     }
 
     /// True with this chance in percent, and never without `buggify_driver`.
@@ -92,7 +92,7 @@ impl World<'_> {
     pub(super) fn disown_snapshot(&mut self, node: NodeIndex) {
         let (name, addr) =
             (self.scenario.protocol_name(node), self.fabric.topology.advertise(node));
-        let line = if self.buggifies_driver(12) {
+        let line = if self.script.serf_snapshots.contains(&node) || self.buggifies_driver(12) {
             format!("alive: {name} {addr}\n")
         } else if self.buggifies_driver(12) {
             format!("# events of {name}-image\n")

@@ -53,6 +53,9 @@ impl World<'_> {
             }
             return;
         }
+        if self.script.unseeded.contains(&node) {
+            return;
+        }
         // After a warm start no seeds are configured, so the snapshot comes first.
         let waits = remembers && (self.legacy_joins || matches!(self.scenario.start, Start::Warm));
         self.hosts[node as usize].joiner = self.new_joiner(node, waits);
@@ -226,6 +229,7 @@ impl World<'_> {
     fn seed_list(&self, node: NodeIndex, seeds: &[NodeIndex]) -> Vec<SocketAddr> {
         let lists_itself =
             self.buggify_driver.is_some() && self.hosts[node as usize].joiner.is_some();
+        let seeds = self.script.seeds_at(seeds, self.fabric.now);
         self.addrs(if lists_itself { NodeIndex::MAX } else { node }, seeds)
     }
 

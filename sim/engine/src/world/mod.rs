@@ -70,7 +70,9 @@ use crate::net::streams::Streams;
 use crate::net::{EngineEvent, Fabric};
 use crate::observer::Observers;
 use uwasa_sim_base::NodeSet;
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Scenario, Servers, Start, Variants};
+use uwasa_sim_scenario::{
+    Datacenter, Nanos, NodeIndex, Scenario, Script, Servers, Start, Variants,
+};
 
 use application::Application;
 use guest::Guest;
@@ -101,6 +103,7 @@ pub struct Setup<'a> {
     pub buggify_driver: bool,
     /// The hosts that boot later than the start plan says, with their times.
     pub arrivals: BTreeMap<NodeIndex, Nanos>,
+    pub script: Script,
     /// The key of all its random streams.
     pub key: [u8; 32],
 }
@@ -123,6 +126,7 @@ impl<'a> Setup<'a> {
             buggify,
             buggify_driver: datacenter.buggify_driver,
             arrivals,
+            script: datacenter.script.clone(),
             key,
         }
     }
@@ -157,6 +161,7 @@ pub struct World<'a> {
     /// Agents join their seeds again without asking who is there: by `legacy_rules`, or as a planted bug.
     joins_any_seed: bool,
     legacy_joins: bool,
+    script: Script,
     pub(crate) fault_rng: Rng,
     pub(crate) workload_rng: Rng,
     buggify_rng: Option<Box<Rng>>,
@@ -227,6 +232,7 @@ impl<'a> World<'a> {
             variants,
             joins_any_seed: joins_any_seed || scenario.config.rules().legacy_rules,
             legacy_joins,
+            script: setup.script,
             fault_rng: Rng::from_seed_stream(key, FAULT_STREAM),
             workload_rng: Rng::from_seed_stream(key, WORKLOAD_STREAM),
             buggify_rng: buggify.then(|| Rng::from_seed_stream(key, BUGGIFY_STREAM).into()),

@@ -218,8 +218,11 @@ impl World<'_> {
         self.give_odd_command();
         self.make_rare_call();
         let work = &self.scenario.workload[index as usize];
+        let is_flagged = self.script.flagged_work.contains(&index);
         match &work.kind {
-            WorkKind::Event { from, name, payload } => self.send_event(*from, name, payload),
+            WorkKind::Event { from, name, payload } => {
+                self.send_event(*from, name, payload, is_flagged);
+            }
             WorkKind::Leave { nodes, exit_after } => {
                 self.emit_truth(GroundTruth::Disturbed);
                 for &node in nodes {
@@ -229,7 +232,12 @@ impl World<'_> {
             WorkKind::Join { nodes, seeds } => {
                 for &node in nodes {
                     let seeds = self.addrs(node, seeds);
-                    self.issue_join(node, seeds, OperationKind::WorkJoin);
+                    if is_flagged {
+                        let command = Command::Join { seeds, replay_events: true };
+                        self.issue(node, OperationKind::WorkJoin, command);
+                    } else {
+                        self.issue_join(node, seeds, OperationKind::WorkJoin);
+                    }
                 }
             }
             WorkKind::Query(query) => self.send_query(index, query),
@@ -268,7 +276,7 @@ impl World<'_> {
         self.issue(from, OperationKind::Keys { verb }, command);
     }
 
-    fn send_event(&mut self, from: Option<NodeIndex>, name: &str, payload: &[u8]) {
+    fn send_event(&mut self, from: Option<NodeIndex>, name: &str, payload: &[u8], coalesce: bool) {
         let Some(from) = self.acting_node(from, &format!("event `{name}`")) else { return };
         let event = self.events_issued;
         self.events_issued += 1;
@@ -276,7 +284,7 @@ impl World<'_> {
         let command = Command::UserEvent {
             name: name.into(),
             payload: Bytes::copy_from_slice(payload),
-            coalesce: self.buggifies(40),
+            coalesce: self.buggifies(40) || coalesce,
         };
         self.issue(from, OperationKind::Event { event }, command);
     }

@@ -2,6 +2,7 @@
 
 mod draft;
 mod mistakes;
+pub(crate) mod pairs;
 pub(crate) mod rules;
 mod situations;
 pub(crate) mod why;

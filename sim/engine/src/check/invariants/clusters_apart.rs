@@ -79,10 +79,11 @@ impl Checker {
                 && scenario.workload.iter().any(|it| {
                     matches!(&it.kind, WorkKind::Join { nodes, seeds: own } if nodes.contains(&taker) && own == seeds)
                 });
+            let follows = node.alive_len() <= 1 || !Correction::NewSeeds.holds(&rules);
             seeds.contains(&owner)
                 && (trusts_all
                     || is_replacement
-                    || is_new && (is_fresh || !Correction::SeedEvidence.holds(&rules))
+                    || is_new && (is_fresh && follows || !Correction::SeedEvidence.holds(&rules))
                     || is_fresh && is_failed(NodeId(owner)))
         };
         self.holders.iter().any(is_target) || self.takers.iter().any(is_trusted_seed)

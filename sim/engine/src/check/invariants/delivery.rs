@@ -36,7 +36,7 @@ pub(super) struct Checker {
 
 impl Checker {
     pub(super) fn new(scenario: &Datacenter) -> Self {
-        Self { timely: timely::Timely::new(scenario.buggify_driver), ..Self::default() }
+        Self { timely: timely::Timely::new(scenario), ..Self::default() }
     }
 
     /// A process starts, and its snapshot remembers events up to this time.

@@ -4,7 +4,7 @@
 //! Source: SWIM 4.1; docs/protocol.md, "Merge". An event is due at once after a push/pull with a node that has it. Otherwise its
 //! deadline runs while the world is calm and all views are true. Excused: members that cannot find each other, as for
 //! `convergence`; processes that were not in its sender's cluster yet; more later events than the buffer holds; events that ask
-//! to be coalesced, and those that a push/pull brings after a newer such event of their name.
+//! to be coalesced, and those that only a catch-up brings, after a newer such event of their name.
 
 mod clusters;
 mod paths;
@@ -15,8 +15,9 @@ use bytes::Bytes;
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::event::Event;
 use uwasa_core::internal::Correction;
+use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
-use uwasa_core::trace::{EventPath, Trace};
+use uwasa_core::trace::{EventPath, MemberStatus, Trace};
 use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
@@ -149,25 +150,44 @@ impl Checker {
         *reached = ltime.max(*reached);
     }
 
-    /// A process has merged a state. If it has entered a cluster by that, it may have skipped events.
-    fn allow_skip(&mut self, host: NodeIndex, is_first: bool, is_join: bool, stage: Stage<'_>) {
+    /// A process has merged the state of `peer`. If it has entered a cluster by that, it may have skipped events.
+    fn allow_skip(
+        &mut self,
+        [host, peer]: [NodeIndex; 2],
+        is_first: bool,
+        is_join: bool,
+        stage: Stage<'_>,
+    ) {
         let mut joins = self.joins.range((host, 0)..=(host, u64::MAX));
         self.first_joins.extend(joins.clone().filter(|_| is_first));
         let is_returning = stage.phase.is_live(host) && self.returning.remove(&host);
-        if (is_first || is_returning) && keeps_promise(host, stage)
+        let peer = stage.scene.nodes[peer as usize].as_ref();
+        // A host that has left is outside that peer's cluster, even if it has met others since.
+        let has_left =
+            peer.and_then(|it| it.member_status(NodeId(host))) == Some(MemberStatus::Left);
+        if (is_first || is_returning || has_left) && keeps_promise(host, stage)
             || is_join && joins.next().is_some()
         {
             self.raise_floor(host, stage);
-            self.returning.extend((is_returning && self.floors[&host] <= 1).then_some(host));
+            let has_no_events =
+                self.floors[&host] <= 1 || peer.is_some_and(|it| it.info().event_time <= 1);
+            self.returning.extend((is_returning && has_no_events).then_some(host));
         }
     }
 
-    /// A push/pull does not say whether an event is coalescable, so a newer coalescable one of its name may replace it.
-    fn accepted(&mut self, host: NodeIndex, ltime: u64, path: EventPath) {
+    /// A push/pull does not say whether an event is coalescable, so a newer coalescable one of its name may replace it, if a
+    /// join would have skipped it under Serf's rules.
+    fn accepted(&mut self, host: NodeIndex, ltime: u64, path: EventPath, stage: Stage<'_>) {
         self.newest = self.newest.max(ltime);
         self.reach(host, ltime);
         let heard = self.heard.entry(host).or_default();
         if path == EventPath::PushPull {
+            let rules = stage.scene.scenario.config.rules_of(stage.host(host));
+            let is_joining = self.joins.range((host, 0)..=(host, u64::MAX)).next().is_some();
+            let may_be_added = is_joining || self.floors.get(&host).is_some_and(|it| ltime < *it);
+            if Correction::AddedEvents.holds(&rules) && !may_be_added {
+                return;
+            }
             let first = |ltime| (ltime, Box::default(), Bytes::new());
             let same = self.open.range_mut(first(ltime)..first(ltime + 1));
             let next = |name: &str| self.coalesced.get(name)?.range(ltime + 1..).next().copied();
@@ -382,11 +402,13 @@ impl GossipChecker for Checker {
                 self.open.get_mut(&id).into_iter().for_each(|sent| sent.forget(node));
                 self.had.entry(id).or_default().insert(node, at);
             }
-            &Fact::Trace(&Trace::EventAccepted { ltime, path }) => self.accepted(node, ltime, path),
+            &Fact::Trace(&Trace::EventAccepted { ltime, path }) => {
+                self.accepted(node, ltime, path, stage)
+            }
             Fact::Trace(Trace::PushPullEnded { join, .. }) => {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
                 self.reach(node, self.reached.get(&peer).copied().unwrap_or(0));
-                self.allow_skip(node, is_entering, *join, stage);
+                self.allow_skip([node, peer], is_entering, *join, stage);
                 self.merged(moment, peer, stage);
             }
             _ => {}

@@ -1,8 +1,12 @@
 //! Which earlier events and queries a process takes: docs/protocol.md, "Newcomers" and "Missed events".
 
+use uwasa_core::collections::Order as _;
 use uwasa_core::config::Config;
+use uwasa_core::event::UserEvent;
 use uwasa_core::internal::Correction;
+use uwasa_core::msg::serf::UserEventMessage;
 use uwasa_core::time::duration_nanos;
+use uwasa_core::trace::MemberStatus::Left;
 use uwasa_core::wire::serf::State;
 
 use super::events::Events;
@@ -14,6 +18,17 @@ use super::{Stop, Verdict};
 pub(super) struct Arrival {
     knows_events: bool,
     before_leave: Option<u64>,
+    /// The snapshot lists this member and another, and has no claim.
+    has_own_snapshot: bool,
+    /// Under Serf's rules, a join would have skipped the events below this Lamport time.
+    pub(super) added_below: u64,
+    /// The event clock of the established cluster that has dialed it.
+    history_below: u64,
+    /// The push/pulls that may still fill its gaps.
+    merges_left: u8,
+    withheld: Vec<UserEvent>,
+    /// It has answered the ping of a check of seeds.
+    pub(super) is_sought: bool,
     knows_queries: bool,
     /// The query clock of the first peer whose state it has merged.
     first_query: Option<u64>,
@@ -24,6 +39,9 @@ pub(super) struct Arrival {
 pub(super) enum OldEvents {
     Skipped,
     Delivered,
+    Withheld,
+    /// Only the events that fill a gap in the withheld history are withheld.
+    RestWithheld,
     /// The node is back in its cluster, and has missed the events from this Lamport time on.
     MissedSince(u64),
 }
@@ -46,8 +64,29 @@ impl OldEvents {
 }
 
 impl Arrival {
+    /// Takes the history out of the new events of a peer whose event clock is `clock`.
+    pub(super) fn withhold(&mut self, news: &mut Vec<UserEvent>, old: OldEvents, clock: u64) {
+        if old == OldEvents::Withheld {
+            (self.history_below, self.merges_left) = (clock, 16);
+            self.withheld.append(news);
+        } else if old == OldEvents::RestWithheld && self.merges_left > 0 {
+            self.merges_left -= 1;
+            let is_gap = |it: &mut UserEvent| {
+                it.ltime < self.history_below
+                    && self.withheld.iter().all(|old| old.ltime != it.ltime)
+            };
+            let gaps = Vec::from_iter(news.extract_if(.., is_gap));
+            self.withheld.extend(gaps);
+        }
+    }
+
     pub(super) const fn is_new(&self) -> bool {
         self.first_query.is_none()
+    }
+
+    /// Whether the node has been in a cluster, and since its leave has met one that has seen an event.
+    pub(super) const fn is_member(&self) -> bool {
+        !self.is_new() && self.before_leave.is_none()
     }
 
     pub(super) fn new(
@@ -58,8 +97,15 @@ impl Arrival {
     ) -> Self {
         let is_foreign =
             Correction::OwnEvents.holds(&config.rules_of(host)) && !saved.is_claimed_by(name);
+        let knows_events = config.snapshot && saved.has_event_clock && !is_foreign;
         Self {
-            knows_events: config.snapshot && saved.has_event_clock && !is_foreign,
+            knows_events,
+            has_own_snapshot: config.snapshot && !knows_events && saved.lists_with_others(name),
+            added_below: 0,
+            history_below: 0,
+            merges_left: 0,
+            withheld: Vec::new(),
+            is_sought: false,
             before_leave: Some(saved.newest_event).filter(|it| is_foreign && *it > saved.clocks[1]),
             knows_queries: config.snapshot && saved.has_members(),
             first_query: is_warm.then_some(0),
@@ -86,20 +132,35 @@ impl Process {
         let (is_asked, concerns_join) =
             (self.commands.has_join(true), is_join || self.events.is_newcomer());
         let me = step.name(self.me);
+        let is_corrected = Correction::History.holds(&step.rules);
+        let names = || state.status_ltimes().flatten().map(|it| it.0);
         let is_member = || {
-            state.status_ltimes().flatten().any(|it| it.0 == me)
-                && !state.left_members().flatten().any(|it| it == me)
+            let is_known = |name| self.record(name, step).is_some_and(|it| it.1 != Left);
+            let is_left = |name| state.left_members().flatten().any(|it| it == name);
+            names().any(|it| (it == me || is_corrected && is_known(it)) && !is_left(it))
         };
-        let is_skipping = if !Correction::OwnEvents.holds(&step.rules) {
-            is_asked && concerns_join
+        let skips_if = |holds| if holds { OldEvents::Skipped } else { OldEvents::Delivered };
+        let plain = if !Correction::OwnEvents.holds(&step.rules) {
+            skips_if(is_asked && concerns_join)
         } else if self.arrival.is_new()
             || self.arrival.before_leave.is_some_and(|it| it < state.clocks.event)
         {
-            is_asked || !self.commands.has_join(false) && !self.driver.replays
+            let is_unasked = !self.commands.has_join(false) && !self.driver.replays;
+            let has_history = names().count() > 1 || self.arrival.is_sought;
+            if is_corrected && is_unasked && !self.arrival.has_own_snapshot && has_history {
+                let is_back =
+                    self.arrival.is_sought && state.left_members().flatten().any(|it| it == me);
+                if is_back { OldEvents::Skipped } else { OldEvents::Withheld }
+            } else {
+                skips_if(is_asked || is_unasked && !is_corrected)
+            }
+        } else if is_asked && is_join && (self.commands.has_first_join() || !is_member()) {
+            OldEvents::Skipped
+        } else if names().count() > 1 {
+            OldEvents::RestWithheld
         } else {
-            is_asked && is_join && (self.commands.has_first_join() || !is_member())
+            OldEvents::Delivered
         };
-        let plain = if is_skipping { OldEvents::Skipped } else { OldEvents::Delivered };
         let first = if self.arrival.is_new() { self.events.floor } else { self.events.clock };
         if !step.rules.catch_up_events || !(concerns_join || self.arrival.is_new()) {
             return Ok(plain);
@@ -122,6 +183,32 @@ impl Process {
         Ok(plain)
     }
 
+    /// A join with replay runs the withheld events that the buffer still has.
+    pub(super) fn replay_withheld(&mut self, step: &mut Step<'_>) -> Verdict {
+        let mut withheld = std::mem::take(&mut self.arrival.withheld);
+        withheld.retain(|it| it.ltime >= self.events.oldest(step.config));
+        withheld.order_by_key(|it| it.ltime);
+        let added_below = std::mem::replace(&mut self.arrival.added_below, u64::MAX);
+        withheld.into_iter().try_for_each(|event| self.tell_event(event, true, step))?;
+        (self.arrival.added_below, self.arrival.history_below) = (added_below, 0);
+        Ok(())
+    }
+
+    /// So does gossip that repeats one of them.
+    pub(super) fn run_if_withheld(
+        &mut self,
+        message: &UserEventMessage<'_>,
+        step: &mut Step<'_>,
+    ) -> Verdict {
+        let wanted = (message.ltime, message.name, message.payload.unwrap_or_default());
+        let is_it = |it: &mut UserEvent| (it.ltime, &*it.name, &*it.payload) == wanted;
+        let event = self.arrival.withheld.extract_if(.., is_it).next();
+        let Some(event) = event.filter(|it| it.ltime >= self.events.oldest(step.config)) else {
+            return Ok(());
+        };
+        self.tell_event(UserEvent { coalesce: message.coalesce, ..event }, false, step)
+    }
+
     /// A state was merged.
     pub(super) fn on_arrived(&mut self, state: &State<'_>, step: &Step<'_>) {
         self.arrival.before_leave.take_if(|_| state.clocks.event > 1);
@@ -129,7 +216,8 @@ impl Process {
             let is_first = self.arrival.first_query.is_none() && !self.arrival.knows_events;
             self.arrival.first_query.get_or_insert(state.clocks.query);
             if step.rules.catch_up_events {
-                self.pipeline.record_skipped(self.events.floor.saturating_sub(1), is_first);
+                let skipped = self.events.floor.max(self.arrival.history_below).saturating_sub(1);
+                self.pipeline.record_skipped(skipped, is_first);
             }
         }
     }

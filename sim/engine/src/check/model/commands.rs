@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::UserEvent;
+use uwasa_core::internal::Correction;
 use uwasa_core::pool::Profile;
 use uwasa_core::tags::Tags;
 use uwasa_core::time::{MILLISECOND, duration_nanos};
@@ -233,11 +234,9 @@ impl Process {
             self.commands.checks.insert(op, check);
             return Ok(());
         }
-        self.on_command(
-            op,
-            Command::Join { seeds: check.trusted, replay_events: self.driver.replays },
-            step,
-        )
+        let skips_none = self.arrival.is_member() && Correction::History.holds(&step.rules);
+        let replay_events = self.driver.replays || skips_none;
+        self.on_command(op, Command::Join { seeds: check.trusted, replay_events }, step)
     }
 
     pub(super) fn end_join(

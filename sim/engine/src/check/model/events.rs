@@ -139,7 +139,10 @@ impl Process {
                 it.held.insert((event.ltime, bytes.clone()));
                 witness(&mut self.events.clock, event.ltime)
             }
-            _ => self.take_event(event, bytes, step),
+            _ => {
+                self.take_event(event, bytes, step)?;
+                self.run_if_withheld(event, step)
+            }
         }
     }
 

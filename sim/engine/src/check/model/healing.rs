@@ -253,6 +253,8 @@ impl Process {
             && is_same
             && step.rules.compare_seed_lists
             && seeds == Some(digest(&self.healing.last_list, None));
+        let has_company = self.table.count(|it| it.is_live() && it.profile.node != self.me) > 0;
+        let follows = !has_company || !Correction::NewSeeds.holds(&step.rules);
         let seed = self.healing.seeds.entry(to).or_default();
         let (is_new, is_added) =
             (step.now < seed.new_until, is_strict && member.is_none() && seed.new_until > 0);
@@ -263,7 +265,7 @@ impl Process {
             || is_back
             || is_new && has_moved
             || !self.healing.has_met;
-        let restarted_at = seed.fresh_since.filter(|_| is_same || is_failed || is_new);
+        let restarted_at = seed.fresh_since.filter(|_| is_same || is_failed || is_new && follows);
         if !is_known
             && restarted_at.is_some_and(|at| {
                 step.now - at < FRESH_FOR || has_seed && seeds.is_some() && !is_same && !is_failed

@@ -203,7 +203,10 @@ impl Process {
             newest[..=usize::from(event.coalesce)]
                 .iter_mut()
                 .for_each(|it| *it = event.ltime.max(*it));
-            if event.coalesce && event.ltime < newest[0] || is_merged && event.ltime < newest[1] {
+            let is_late =
+                event.coalesce && event.ltime < newest[0] || is_merged && event.ltime < newest[1];
+            let is_added = event.ltime < self.arrival.added_below;
+            if is_late && (is_added || !Correction::AddedEvents.holds(&step.rules)) {
                 return Ok(());
             }
             let older = pipeline

@@ -233,8 +233,11 @@ impl Process {
             Cause::Data(id, bytes) => self.on_data(id, &bytes, step),
             Cause::Closed(id) => self.on_closed(id, step),
             Cause::Command(op, command) => {
-                if let Command::Join { seeds, .. } = &command {
+                if let Command::Join { seeds, replay_events } = &command {
                     self.on_seed_list(seeds, false, step);
+                    if *replay_events && self.commands.is_alive() && !seeds.is_empty() {
+                        self.replay_withheld(step)?;
+                    }
                 }
                 self.on_command(op, command, step)
             }

@@ -47,6 +47,10 @@ impl Saved {
         self.has_event_clock && self.owner.as_deref() == Some(name)
     }
 
+    pub(super) fn lists_with_others(&self, name: &str) -> bool {
+        self.members.len() > 1 && self.members.contains_key(name)
+    }
+
     pub(super) fn has_members(&self) -> bool {
         !self.members.is_empty()
     }

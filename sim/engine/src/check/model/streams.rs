@@ -317,7 +317,7 @@ impl Process {
     }
 
     fn on_stream_ping(
-        &self,
+        &mut self,
         body: &[u8],
         reply: Option<&StreamMessage>,
         step: &Step<'_>,
@@ -325,6 +325,7 @@ impl Process {
         let ping = swim::decode_ping(body).ok().filter(|it| {
             (it.node.is_empty() || it.node == step.name(self.me)) && !self.ignores(&it.source, step)
         });
+        self.arrival.is_sought |= ping.iter().any(|it| it.node.is_empty() && it.seq_no == STANDING);
         let ack = reply.and_then(|it| swim::decode_ack(it.body()).ok());
         ensure!(
             ack.as_ref().map(|it| it.seq_no) == ping.as_ref().map(|it| it.seq_no),
@@ -482,7 +483,9 @@ impl Process {
         if old == OldEvents::Skipped {
             self.events.ignore_before(state.clocks.event);
         }
-        self.on_arrived(state, step);
+        if (is_join || self.events.is_newcomer()) && self.commands.has_join(true) {
+            self.arrival.added_below = state.clocks.event.max(self.arrival.added_below);
+        }
         let mut news = Vec::new();
         for (ltime, name, payload) in state.events().flatten() {
             news.extend(
@@ -490,6 +493,8 @@ impl Process {
                     .accept(&UserEventMessage { ltime, name, payload, coalesce: false }, step)?,
             );
         }
+        self.arrival.withhold(&mut news, old, state.clocks.event);
+        self.on_arrived(state, step);
         if self.driver.listens && self.has_peers() {
             old.check_report(state.clocks.event, &self.events, step)?;
         }

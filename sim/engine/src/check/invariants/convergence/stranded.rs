@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::Trace;
-use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Start};
+use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Script, Start};
 
 use crate::check::{Finding, Stage, seconds, views};
 use crate::fact::{Fact, Moment};
@@ -24,9 +24,14 @@ pub(super) struct Stranded {
     /// The last process of each host that has known another member.
     has_met: Vec<u32>,
     pub(super) is_waiting: bool,
+    script: Script,
 }
 
 impl Stranded {
+    pub(super) fn new(script: Script) -> Self {
+        Self { script, ..Self::default() }
+    }
+
     pub(super) fn observe(
         &mut self,
         Moment { at, node }: Moment,
@@ -102,12 +107,13 @@ impl Stranded {
             return None;
         };
         let seeds = match join {
-            JoinPlan::Seeds(seeds) => seeds.clone(),
+            JoinPlan::Seeds(seeds) => self.script.seeds_at(seeds, stage.scene.fabric.now).to_vec(),
             JoinPlan::Discovered { .. } => phase.members().collect(),
         };
         let pair = views::checked(stage).find_map(|(host, node)| {
             let is_new = self.has_met.get(host as usize) != Some(&phase.process(host).life);
-            (is_new && node.members_len() == 1).then_some(())?;
+            (is_new && node.members_len() == 1 && !self.script.unseeded.contains(&host))
+                .then_some(())?;
             let is_open = |seed: &&NodeIndex| {
                 phase.common_side(host, **seed).is_some() && !phase.connected(host, **seed)
             };

@@ -1,13 +1,14 @@
-//! No event from before a member's time, and no coalescable one after a newer one of its name.
+//! A new member runs none of the history that its first peer offers. Under the rules of 0.1.5, no coalescable event runs after a newer
+//! one of its name; `protocol` judges the narrower rule of later releases.
 
 use uwasa_core::command::Command;
 use uwasa_core::event::Event;
 use uwasa_core::internal::Correction;
 use uwasa_core::trace::{EventPath, Trace};
-use uwasa_sim_scenario::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
 
 use super::super::dissemination::is_coalescing;
-use crate::check::{Finding, Map, Stage};
+use crate::check::{Finding, Map, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment};
 use crate::observer::Driver;
 
@@ -17,6 +18,12 @@ struct Process {
     is_new: bool,
     /// Its first peer had accepted the events up to this Lamport time before it started.
     old: u64,
+    /// That peer has dialed it, so the bound holds only for what that peer has brought.
+    is_dialed: bool,
+    /// The joins that it has asked for, and that are under way.
+    joins: Set<u64>,
+    /// When it first merged a state.
+    met_at: Option<Nanos>,
     /// When it accepted an event that was newer than all before.
     accepted: Vec<(Nanos, u64)>,
     /// The newest Lamport time that it has delivered, by name.
@@ -26,12 +33,16 @@ struct Process {
 #[derive(Debug, Default)]
 pub(super) struct Timely {
     processes: Map<NodeIndex, Process>,
-    has_buggify_driver: bool,
+    /// The hosts that have `-replay`.
+    replaying: Set<NodeIndex>,
 }
 
 impl Timely {
-    pub(super) fn new(has_buggify_driver: bool) -> Self {
-        Self { has_buggify_driver, ..Self::default() }
+    pub(super) fn new(scenario: &Datacenter) -> Self {
+        let replays =
+            |host: &NodeIndex| Driver::of(scenario.buggify_driver, &scenario.script, *host).replays;
+        let hosts = (0..).take(scenario.nodes.len());
+        Self { replaying: hosts.filter(replays).collect(), ..Self::default() }
     }
 
     pub(super) fn observe(
@@ -47,13 +58,24 @@ impl Timely {
             Fact::Started { life, restored } if at > 0 => {
                 let is_new = (life == 1 || restored.is_none())
                     && holds(Correction::OwnEvents)
-                    && !Driver::of(self.has_buggify_driver, node).replays;
+                    && !self.replaying.contains(&node);
                 self.processes.insert(node, Process { is_new, ..Process::default() });
             }
             Fact::Asked { command: Command::Join { replay_events: true, .. }, .. } => {
                 self.processes.entry(node).or_default().is_new = false;
             }
-            Fact::Trace(&Trace::PushPullEnded { merged: true, .. }) => self.meet(node, stage),
+            Fact::Asked { op, command: Command::Join { .. } } => {
+                self.processes.entry(node).or_default().joins.insert(op);
+            }
+            Fact::Done { op, .. } => _ = self.processes.entry(node).or_default().joins.remove(&op),
+            Fact::Trace(&Trace::PushPullEnded { merged: true, .. }) => {
+                self.meet(node, stage);
+                let it = self.processes.entry(node).or_default();
+                it.met_at.get_or_insert(at);
+                if std::mem::take(&mut it.is_dialed) {
+                    it.old = 0;
+                }
+            }
             Fact::Trace(&Trace::EventAccepted { ltime, path }) => {
                 if path == EventPath::PushPull {
                     self.meet(node, stage);
@@ -67,7 +89,9 @@ impl Timely {
                 }
             }
             Fact::Event(Event::User(event))
-                if is_coalescing(stage) && holds(Correction::LateEvents) =>
+                if is_coalescing(stage)
+                    && holds(Correction::LateEvents)
+                    && !holds(Correction::AddedEvents) =>
             {
                 let newest = self
                     .processes
@@ -97,11 +121,20 @@ impl Timely {
             && self.processes.get_mut(&node).is_some_and(|it| std::mem::take(&mut it.is_new))
         {
             let started = stage.phase.process(node).started_at;
-            let old = self
-                .processes
-                .get(&peer)
-                .and_then(|it| it.accepted.iter().rfind(|it| it.0 < started));
-            self.processes.entry(node).or_default().old = old.map_or(0, |it| it.1);
+            let rules = stage.scene.scenario.config.rules_of(stage.host(node));
+            let is_dialed =
+                Correction::History.holds(&rules) && self.processes[&node].joins.is_empty();
+            // Its table may have grown since it wrote its state, but not from one member if it had met another before.
+            let is_established = |it: &&Process| {
+                let state = stage.scene.nodes[peer as usize].as_ref();
+                it.met_at.is_some_and(|at| at < started)
+                    && state.is_some_and(|it| it.members_len() > 2)
+            };
+            let offering = self.processes.get(&peer).filter(|it| !is_dialed || is_established(it));
+            let old = offering.and_then(|it| it.accepted.iter().rfind(|it| it.0 < started));
+            let old = old.map_or(0, |it| it.1);
+            let it = self.processes.entry(node).or_default();
+            (it.old, it.is_dialed) = (old, is_dialed);
         }
     }
 }

@@ -26,7 +26,7 @@ impl Clusters {
         !self.new.contains(&other) && self.of(one) == self.of(other)
     }
 
-    /// Returns whether the fact is the first merge of a process.
+    /// Returns whether the fact is a merge of a process that has had no peer.
     pub(super) fn observe(
         &mut self,
         Moment { at, node }: Moment,
@@ -43,6 +43,12 @@ impl Clusters {
         let Some(peer) = stage.phase.merged_from(fact).filter(|it| *it != node) else {
             return false;
         };
+        // A peer that is leaving makes no member of a new process, and introduces nobody to it.
+        let is_alone =
+            stage.scene.nodes[node as usize].as_ref().is_some_and(|it| it.alive_len() <= 1);
+        if is_alone && self.new.contains(&node) {
+            return true;
+        }
         let (own, its) = (self.of(node), self.of(peer));
         self.parents.extend((own != its).then_some((own.max(its), own.min(its))));
         self.new.remove(&node)

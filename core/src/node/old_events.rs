@@ -1,0 +1,82 @@
+//! What a merge does with the events in the peer's buffer: docs/protocol.md, "Missed events".
+//!
+//! Serf runs all of them, except during a join without replay. These rules differ in two ways. A member that joins its own
+//! cluster skips nothing. And a new member does not run the history of an established cluster that it has not asked to join.
+
+mod legacy;
+
+use std::collections::BTreeSet;
+
+use super::Node;
+use crate::config::rule_table::Correction;
+use crate::pool::Pool;
+use crate::serf::state::OldEvents;
+use crate::trace::MemberStatus;
+use crate::wire::serf::State;
+
+impl Node {
+    /// To be called while Serf's records do not have the members of `state` yet.
+    pub(super) fn old_events(&self, join: bool, state: &State<'_>, pool: &Pool) -> OldEvents {
+        let serf = &self.serf;
+        // A peer that knows a newcomer already may exchange states with it before its own join is answered.
+        let concerns_join = join || serf.is_newcomer();
+        let is_own = |(name, _)| {
+            serf.shows_own_cluster(name, &self.swim, pool)
+                || serf.catch_up.is_resumed && self.rejoin.remembers(name)
+        };
+        let rules = self.config.rules();
+        if rules.catch_up_events
+            && (concerns_join || serf.catch_up.is_new)
+            && serf.may_have_missed_events()
+            && state.status_ltimes().flatten().any(is_own)
+        {
+            OldEvents::CatchUp
+        } else if Correction::History.holds(rules) {
+            self.history(join, state, pool)
+        } else if legacy::skips_events(self, join, state, pool) {
+            OldEvents::Skip
+        } else {
+            OldEvents::Deliver
+        }
+    }
+
+    /// Whether Serf would skip the events of this exchange.
+    pub(super) fn serf_skips_events(&self, join: bool) -> bool {
+        (join || self.serf.is_newcomer()) && self.joins.ignores_old_events()
+    }
+
+    /// For a peer that shows none of the members which this node has missed.
+    fn history(&self, join: bool, state: &State<'_>, pool: &Pool) -> OldEvents {
+        let (past, is_asked) = (&self.serf.catch_up, self.joins.ignores_old_events());
+        let mut names = state.status_ltimes().flatten().map(|it| it.0);
+        let me = pool.name(self.swim.me());
+        let left = BTreeSet::from_iter(state.left_members().flatten().filter(|_| is_asked));
+        // An agent that knows only itself has no history: its events are those that it has sent before its join.
+        let is_established = || state.status_ltimes().nth(1).is_some();
+        if past.is_new || past.before_leave.is_some_and(|it| it < state.clocks.event) {
+            let is_wanted = past.replays || past.has_own_snapshot || !self.joins.asked.is_empty();
+            return if is_asked {
+                OldEvents::Skip
+            } else if is_wanted || !is_established() && !past.is_sought {
+                OldEvents::Deliver
+            } else if past.is_sought && state.left_members().flatten().any(|it| it == me) {
+                // Serf never dials a seed that has left. This peer may lack events that the seed has run, and others still have.
+                OldEvents::Skip
+            } else {
+                OldEvents::Withhold
+            };
+        }
+        let is_member = |name| {
+            let record = pool.find(name).and_then(|id| self.swim.record(id));
+            !left.contains(name)
+                && (name == me || record.is_some_and(|it| it.status != MemberStatus::Left))
+        };
+        if join && is_asked && (self.joins.has_first() || !names.any(is_member)) {
+            OldEvents::Skip
+        } else if past.history_merges > 0 && is_established() {
+            OldEvents::WithholdRest
+        } else {
+            OldEvents::Deliver
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! The property that relates a run under Uwasa's rules to one under Serf's: docs/agent/events.md, "Delivery".
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::Serialize;
+use uwasa_sim_base::NodeIndex;
+use uwasa_sim_scenario::Datacenter;
+
+use super::record::{MemberId, Record};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Kind {
+    /// A host runs an event only under Serf's rules.
+    Missed,
+    /// It runs one only under Uwasa's, which was not sent while it was a member.
+    Foreign,
+    /// Two clusters merge only under Uwasa's rules, and were never one.
+    Merged,
+    /// Two hosts are one cluster only under Serf's rules.
+    Split,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
+pub(crate) struct Difference {
+    pub(crate) kind: Kind,
+    pub(crate) text: String,
+}
+
+pub(super) fn differences(
+    scenario: &Datacenter,
+    serf: &Record,
+    own: &Record,
+) -> BTreeSet<Difference> {
+    let name = |host| scenario.node_name(host);
+    let mut found = BTreeSet::new();
+    for ((&id, under_serf), under_own) in serf.members.iter().zip(own.members.values()) {
+        let mut add = |kind, payload: &Bytes, how: &str| {
+            let (sent, payload) = (&own.sent[payload], String::from_utf8_lossy(payload));
+            let event = format!("\"{} {payload}\" of {}", sent.name, name(sent.from));
+            found.insert(Difference { kind, text: format!("{} runs {event} {how}", name(id.0)) });
+        };
+        for payload in under_serf.ran.keys().filter(|it| !under_own.ran.contains_key(*it)) {
+            if !may_miss(id, payload, scenario, [serf, own]) {
+                add(Kind::Missed, payload, "only under Serf's rules");
+            }
+        }
+        for (payload, run) in &under_own.ran {
+            // Push/pull spreads the history of a cluster that has merged with the member's, but a join must skip it.
+            let is_due =
+                own.sent[payload].members.get(&id).is_some_and(|it| *it || !run.is_joining);
+            // Under Serf's rules, the member that has offered this history has itself missed it, and no other has it any more.
+            let is_saved =
+                !run.is_joining && serf.forgotten.get(payload).is_some_and(|at| *at < run.at);
+            if !under_serf.ran.contains_key(payload) && !is_due && !is_saved {
+                add(
+                    Kind::Foreign,
+                    payload,
+                    "only under Uwasa's rules, although it was no member then",
+                );
+            }
+        }
+    }
+    let mut add = |kind, (one, other): (NodeIndex, NodeIndex), rules| {
+        let text = format!("{} lists {} only under {rules} rules", name(one), name(other));
+        found.insert(Difference { kind, text });
+    };
+    let merged = own.views.iter().filter(|it| !serf.hosts.are_one(it.0, it.1));
+    merged.for_each(|it| add(Kind::Merged, *it, "Uwasa's"));
+    serf.views.difference(&own.views).for_each(|it| add(Kind::Split, *it, "Serf's"));
+    found
+}
+
+/// The exceptions: repeats, and history that the host has not asked for.
+fn may_miss(
+    id: MemberId,
+    payload: &Bytes,
+    scenario: &Datacenter,
+    [serf, own]: [&Record; 2],
+) -> bool {
+    let (member, sent) = (&serf.members[&id], &serf.sent[payload]);
+    let has_flag = scenario.script.replaying.contains(&id.0);
+    let mut earlier = own.members.range((id.0, 0)..id);
+    let is_repeat = !member.has_replayed && earlier.any(|(_, it)| it.ran.contains_key(payload));
+    let is_newer = |it: &Bytes| {
+        serf.sent.get(it).is_some_and(|it| it.name == sent.name && it.ltime > sent.ltime)
+    };
+    // A replay leaves out what would undo an event that has run since. Under Serf's rules, the two have run in order.
+    let is_unasked =
+        own.members[&id].before_replay.as_ref().is_none_or(|ran| ran.iter().any(is_newer));
+    let is_history = member.is_dialed && !sent.cluster.contains(&id) && is_unasked;
+    // Serf's snapshot forgets what a join has skipped, so the next process runs it after all.
+    let was_skipped = sent.ltime < member.skipped_before_restart;
+    !has_flag && (is_repeat || is_history || was_skipped)
+}
