@@ -1,4 +1,4 @@
-//! The table of gossip rules. Defaults, capsules and the hashes of scenarios derive from it. Serf has every rule off.
+//! Which release has which gossip rules. `state_rules.rs` has a row for each rule with a switch. Serf has every rule off.
 //!
 //! A correction gets no switch. It holds from its release on, and only replays select an earlier one.
 
@@ -15,13 +15,15 @@ pub enum Release {
     V0_1_3,
     V0_1_4,
     V0_1_5,
+    V0_1_6,
 }
 
 impl Release {
     /// This one.
-    pub const CURRENT: Self = Self::V0_1_5;
+    pub const CURRENT: Self = Self::V0_1_6;
     /// Those that a scenario can name. The switches alone tell the earlier ones apart.
-    pub const NAMED: [(&str, Self); 2] = [("0.1.4", Self::V0_1_4), ("0.1.5", Self::V0_1_5)];
+    pub const NAMED: [(&str, Self); 3] =
+        [("0.1.4", Self::V0_1_4), ("0.1.5", Self::V0_1_5), ("0.1.6", Self::V0_1_6)];
 
     /// That of a capsule or flight recording that names none.
     #[must_use]
@@ -34,45 +36,14 @@ impl Release {
 #[doc(hidden)]
 pub struct Rule {
     pub name: &'static str,
+    /// The release that has added it.
     pub since: Release,
+    /// Whether it is on unless a setting says otherwise.
     pub default: bool,
     /// The value that a scenario's hash leaves out, since runs had it before the switch existed.
     pub unhashed: Option<bool>,
     pub switch: fn(&mut StateRules) -> &mut bool,
 }
-
-macro_rules! rule {
-    ($name:ident, $since:ident, $default:expr, $unhashed:expr) => {
-        Rule {
-            name: stringify!($name),
-            since: Release::$since,
-            default: $default,
-            unhashed: $unhashed,
-            switch: |it| &mut it.$name,
-        }
-    };
-}
-
-/// In the order in which hashes list them.
-pub const RULES: &[Rule] = &[
-    rule!(name_conflict_looks, V0_1_1, true, None),
-    rule!(dead_names_move, V0_1_1, true, None),
-    rule!(refute_unheard_leaves, V0_1_1, true, None),
-    rule!(leaves_at_once, V0_1_1, true, None),
-    rule!(ordered_events, V0_1_2, true, Some(true)),
-    rule!(eager_gossip, V0_1_2, true, Some(false)),
-    rule!(ring_gossip, V0_1_2, true, Some(false)),
-    rule!(verify_deaths, V0_1_2, true, Some(false)),
-    rule!(heal_partitions, V0_1_2, true, Some(false)),
-    rule!(pace_events, V0_1_2, true, Some(false)),
-    rule!(heal_in_turns, V0_1_2, false, Some(true)),
-    rule!(legacy_rules, V0_1_3, false, Some(true)),
-    rule!(catch_up_events, V0_1_4, true, Some(false)),
-    rule!(skip_old_queries, V0_1_4, true, Some(false)),
-    rule!(bypass_backlog, V0_1_4, true, Some(false)),
-    rule!(pace_leaves, V0_1_4, true, Some(false)),
-    rule!(compare_seed_lists, V0_1_4, true, Some(false)),
-];
 
 /// A corrected rule.
 #[derive(Clone, Copy, Debug)]
@@ -91,6 +62,12 @@ pub enum Correction {
     RepeatsUnderLoss,
     /// The sides of a large partition merge by push/pull.
     Merges,
+    /// Of the events that Serf would run, a node leaves out only the history of an established cluster that it has not joined itself.
+    History,
+    /// `LateEvents` drops only events that Serf would not run.
+    AddedEvents,
+    /// A node that has live members does not join a lone agent at a new address of a seed's name.
+    NewSeeds,
 }
 
 impl Correction {
@@ -105,6 +82,9 @@ impl Correction {
             Self::SeedEvidence | Self::ReplacedMembers | Self::FairQueues => {
                 (Release::V0_1_5, !rules.is_serf())
             }
+            Self::History => (Release::V0_1_6, rules.catch_up_events),
+            Self::AddedEvents => (Release::V0_1_6, rules.ordered_events),
+            Self::NewSeeds => (Release::V0_1_6, !rules.is_serf()),
         };
         applies && rules.release >= since
     }
@@ -121,4 +101,38 @@ pub fn as_released(rules: StateRules, release: Release) -> StateRules {
 pub fn corrected_by(rules: &StateRules) -> Option<&'static str> {
     let named = Release::NAMED[1..].iter().find(|it| it.1 == rules.release);
     named.filter(|_| !rules.is_serf()).map(|it| it.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Correction::*;
+    use super::*;
+
+    /// The simulator's model asks the same function, so it cannot find a mistake there.
+    #[test]
+    fn each_correction_needs_its_switch_and_its_release() {
+        let on = StateRules::default();
+        let some = StateRules { pace_leaves: true, ..StateRules::serf() };
+        let table = [
+            (OwnEvents, Release::V0_1_5, StateRules { catch_up_events: false, ..on }),
+            (LateEvents, Release::V0_1_5, StateRules { ordered_events: false, ..on }),
+            (RepeatsUnderLoss, Release::V0_1_5, StateRules { eager_gossip: false, ..on }),
+            (RepeatsUnderLoss, Release::V0_1_5, StateRules { legacy_rules: true, ..on }),
+            (Merges, Release::V0_1_5, StateRules { heal_partitions: false, ..on }),
+            (Merges, Release::V0_1_5, StateRules { legacy_rules: true, ..on }),
+            (SeedEvidence, Release::V0_1_5, StateRules::serf()),
+            (ReplacedMembers, Release::V0_1_5, StateRules::serf()),
+            (FairQueues, Release::V0_1_5, StateRules::serf()),
+            (History, Release::V0_1_6, StateRules { catch_up_events: false, ..on }),
+            (AddedEvents, Release::V0_1_6, StateRules { ordered_events: false, ..on }),
+            (NewSeeds, Release::V0_1_6, StateRules::serf()),
+        ];
+        for (correction, since, without) in table {
+            assert!(!correction.holds(&without) && !correction.holds(&StateRules::serf()));
+            assert_eq!(correction.holds(&some), without == StateRules::serf(), "{correction:?}");
+            for (_, release) in Release::NAMED {
+                assert_eq!(correction.holds(&as_released(on, release)), release >= since);
+            }
+        }
+    }
 }

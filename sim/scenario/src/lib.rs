@@ -30,6 +30,7 @@ mod parse;
 mod peers;
 mod problem;
 mod sampling;
+mod script;
 mod select;
 mod servers;
 mod settings;
@@ -61,6 +62,7 @@ pub use objective::words::{NO_REGION, in_zone};
 pub use objective::{Measure, Objective, P99, Scale};
 pub use parse::parse_seeds;
 pub use problem::{Message, ScenarioErrors};
+pub use script::Script;
 pub(crate) use servers::Loads;
 pub use servers::{
     AclPlan, Action, ActionKind, AgentSettings, AimedFault, ApiClients, ApiPart, Check, Clients,
@@ -73,10 +75,6 @@ pub use source::Source;
 pub use spec::{Datacenter, Spec};
 pub use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub use units::{format_duration, parse_duration, parse_size};
-
-/// The rules that are newer than the format of capsules and the hash of a scenario.
-pub const LATER_RULES: [&str; 5] =
-    ["eager_gossip", "ring_gossip", "verify_deaths", "heal_partitions", "pace_events"];
 
 /// Probe intervals below which a run is too short to say anything about coordinates: the adjustment of a coordinate
 /// averages over so many round trips.
