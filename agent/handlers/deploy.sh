@@ -2,7 +2,9 @@
 # Deployment: `serf event deploy VERSION` runs a command on one member after another.
 #
 # Handler: user:deploy,user:deploy-sync=deploy.sh
-# Handler of the keeper: query:deploy-lock=deploy.sh lock and member-join,member-leave,member-failed,member-update,user:deploy=deploy.sh watch
+# Handler of the keeper: query:deploy-lock=deploy.sh lock and member-join,member-leave,member-failed,member-update,member-reap,user:deploy=deploy.sh watch
+# Required: choose one member as the keeper, and set DEPLOY_KEEPER to its node name in the environment of every agent.
+# Required: set DEPLOY_COMMAND there too, unless /usr/local/bin/deploy VERSION installs a version.
 #
 # A gossip cluster cannot agree on who is next: while it is split, both halves would choose. So one member, the keeper,
 # stores the lock and the newest version, and the others ask it by a query. It sends the event `deploy-sync` to members
@@ -10,7 +12,8 @@
 #
 # A failed command stops the rollout. Send another version, or repair the member and send the same one again.
 # The lock does not expire, so two members never deploy at once. In return nobody deploys without the keeper, and a member
-# that dies while it deploys keeps the lock until it is back. To go on without that member, or without one that failed:
+# that dies while it deploys keeps the lock until it is back, pruned or reaped. So keep the keeper's `reconnect_timeout` and
+# `tombstone_timeout` longer than the command runs. To go on without that member, or without one that failed:
 #
 #     serf query -node=KEEPER deploy-lock 'free MEMBER'
 #
@@ -37,6 +40,7 @@ number() { case $1 in '' | 0?* | *[!0-9]*) return 1 ;; esac; [ ${#1} -le 18 ]; }
 # Prints a number below $1.
 random() { echo $(($(od -An -N2 -tu2 /dev/urandom) % $1)); }
 is_keeper() { [ -z "$DEPLOY_KEEPER" ] || [ "$DEPLOY_KEEPER" = "${SERF_SELF_NAME:-}" ]; }
+is_listed() { versions | cut -d ' ' -f 1 | grep -Fx "$1" > /dev/null; }
 is_alive() { versions | cut -d ' ' -f 1,2 | grep -Fx "$1 alive" > /dev/null; }
 
 # Prints "NAME STATUS VERSION" for the members in `known`, with "?" for unsafe characters.
@@ -111,6 +115,10 @@ status() {
   [ "${expected:-$target}" = "$target" ] || { echo "Newest version: $target, not $expected"; return 2; }
   [ "$state" = held ] || holder=
   echo "Newest version: $target${holder:+; $holder holds the lock}"
+  # The caller's filters may hide the holder, so this looks at all members.
+  [ -z "$holder" ] || (look; is_alive "$holder") ||
+    say "Hint: $holder is not alive. If its command has ended, let the others go on with $target:" \
+      "serf query -node=${answer%%\'*} deploy-lock 'free $holder'"
   versions | awk -v target="$target" -v round="$round" -v dirty="$value" -v holder="$holder" -v keeper="${answer%%\'*}" '
     BEGIN { row = "%-20s  %-7s  %-12s  %s\n"; printf row, "MEMBER", "STATUS", "VERSION", "ROLLOUT" }
     {
@@ -149,8 +157,8 @@ deploy_plainly() {
     fi
     sleep 2
   done
-  # The receipt is for the version that this run replaces.
-  [ ! -w "$DEPLOY_STATE" ] || : > "$DEPLOY_STATE"
+  # The receipt is for the version that this run replaces. An empty file would make this host look new.
+  [ ! -w "$DEPLOY_STATE" ] || echo - > "$DEPLOY_STATE"
   run_command "$version" || stopped "$version"
   set_tag "$version" || say "this member has no tag deploy=$version"
   insist "free $me" "- $version" || die "$version is deployed, but the keeper does not take the lock back"
@@ -171,6 +179,7 @@ open_receipt() {
   exec 8< "$0"
 }
 
+read_receipt() { read -r receipt owner < "$DEPLOY_STATE" && [ "${owner:-$host}" = "$host" ]; }
 write_receipt() { echo "$1 $host" > "$DEPLOY_STATE"; }
 
 # Runs the command for the version $1 with the ticket $2, and reports the result.
@@ -195,7 +204,8 @@ deploy() {
 negotiate() {
   is_alive "$DEPLOY_KEEPER" || return
   flock -n 8 || { ask "offer $SERF_SELF_NAME" "$SERF_USER_LTIME $version"; return; }
-  { read -r receipt owner < "$DEPLOY_STATE" && [ "$owner" = "$host" ]; } || receipt=-
+  # A host that cannot keep a receipt must not claim to be new, or it would repeat a failed command.
+  read_receipt || { write_receipt new && read_receipt; } || receipt=-
   details="$SERF_USER_LTIME $version $tag $receipt"
   ask "want $SERF_SELF_NAME" "$details" || return
   while [ "$verdict" = ready ]; do insist "start $SERF_SELF_NAME $value" "$details" || return; done
@@ -215,7 +225,7 @@ converge() {
   command -v flock > /dev/null || die "flock is missing; util-linux and BusyBox have it"
   again ""
   look
-  if ! versions | cut -d ' ' -f 1 | grep -Fx "$DEPLOY_KEEPER" > /dev/null && again ""; then
+  if ! is_listed "$DEPLOY_KEEPER" && again ""; then
     die "no member is named $DEPLOY_KEEPER: check DEPLOY_KEEPER"
   fi
   open_receipt

@@ -16,7 +16,7 @@
 #                                  and "manualROUND" if it ran under the plain lock
 #   DEPLOY_LOCK.members  a line per member that lacks the target: its name, the time of its next reminder, the number
 #                        of reminders, whether it has asked for the lock, and its tag
-#   DEPLOY_LOCK.before   the members at the time of the newest event
+#   DEPLOY_LOCK.before   the members at the time of the newest event; the status becomes "done" when one has deployed it
 
 load() {
   lock "${DEPLOY_LOCK%/*}"
@@ -81,14 +81,40 @@ offer() {
   (look; versions) > "$DEPLOY_LOCK.before" 2> /dev/null || :
 }
 
-# Whether the holder came after the event and has left without ever having a version, while a live member has the target
-# and none has another. The failure then counts as the host's.
+# Whether the holder's failure counts as that of its host, and not of the version. All of these must hold:
+#
+#   - The holder came after the event.
+#   - It has left without a version, or is no longer listed. A keeper that lists only itself may just have started.
+#   - A live member has the target, and none has another version.
 is_retired_newcomer() {
-  awk -v holder="$holder" '$1 == holder "" { old = 1 } END { exit old || !NR }' "$DEPLOY_LOCK.before" || return
+  awk -v holder="$holder" '$1 == holder "" && $2 == "alive" { old = 1 } END { exit old || !NR }' "$DEPLOY_LOCK.before" || return
   versions | awk -v holder="$holder" -v target="$target" '
-    $1 == holder "" { retired = $2 == "left" && $3 == "-" }
+    $1 == holder "" { stays = $2 != "left" || $3 != "-" }
     $2 == "alive" && $3 != "-" { count[$3 == target ""]++ }
-    END { exit !(retired && count[1] && !count[0]) }'
+    END { exit stays || NR < 2 || !count[1] || count[0] }'
+}
+
+# Records that `who` has the target. If its name asks for the target again, a newcomer has replaced the host.
+record_success() {
+  mark ""
+  [ ! -s "$DEPLOY_LOCK.before" ] ||
+    store "$DEPLOY_LOCK.before" "$(awk -v who="$who" '$1 == who "" { $2 = "done" } 1' "$DEPLOY_LOCK.before")"
+}
+
+# Ends the run of a holder that the event `member-reap` on standard input names. The run counts as a failure if it was for
+# the newest event, because the version may have destroyed the host.
+#
+# Nothing less shows that the command has ended: the command may make the agent leave, and a restarted keeper does not
+# list a member that is cut off.
+end_reaped_run() {
+  [ "$state $failed" = "held -" ] || return
+  cut -f 1 | grep -Fx "$holder" > /dev/null || return
+  # The event may be older than the member's return.
+  look
+  ! is_listed "$holder" || return
+  who=$holder
+  if [ "$attempts" = 0 ]; then state=free; else record_failure "$target"; fi
+  save
 }
 
 # A member whose command failed keeps the lock until another version is sent. If the same version is sent again, that
@@ -108,7 +134,8 @@ record_failure() {
   [ "$failed" != "$target" ] || mark "$round"
 }
 
-# Sets `verdict` for `who`, which has the tag $1 and the receipt $2.
+# Sets `verdict` for `who`, which has the tag $1 and the receipt $2. The receipt "new" says that the command has never run
+# on this host, so a failure under its name was that of a former host.
 decide() {
   release_failed
   if [ "$target" = - ] || contains "$dirty" ",$who:manual$round,"; then
@@ -116,9 +143,9 @@ decide() {
   elif [ "$2" = "$target:$round" ]; then
     # Its report may have been lost.
     [ "$holder" != "$who" ] || state=free
-    mark ""
+    record_success
     verdict="current 0"
-  elif contains "$dirty" ",$who:$round,"; then
+  elif contains "$dirty" ",$who:$round," && [ "$1 $2" != "- new" ]; then
     verdict="stop 0"
   elif [ "$1" = "$target" ] && [ "$holder $state" != "$who held" ] && ! contains "$dirty" ",$who:"; then
     verdict="current 0"
@@ -194,7 +221,7 @@ keep() {
       if $running; then verdict="run $run"; else decide "$tag" "$receipt"; fi
       [ "$verdict" != "ready $run" ] || grant
       ;;
-    succeeded:*) if $running; then state=free; mark ""; fi; verdict="noted 0" ;;
+    succeeded:*) if $running; then state=free; record_success; fi; verdict="noted 0" ;;
     failed:*) if $running && plain "$version"; then record_failure "$version"; fi; verdict="noted 0" ;;
     status:*)
       verdict="status $(printf %.600s "$dirty")"
@@ -208,7 +235,8 @@ keep() {
 }
 
 # Updates `behind`, and sets `due` to the members that get a reminder now; "*" stands for those that do not fit into an
-# event. A member that ignores three reminders has no deploy handler.
+# event. A member that ignores three reminders has no deploy handler. The holder's reminders never end, because its host
+# may be restarted or replaced before the keeper misses it.
 find_due() {
   behind=$({ printf '%s\n' "$behind"; versions; } | awk -v target="$target" -v now="$now" -v dirty="$dirty" \
     -v failed="$failed" -v lock="$holder $state" -v self="$SERF_SELF_NAME" '
@@ -217,7 +245,7 @@ find_due() {
     { is_dirty = index(dirty, "," $1 ":") }
     $3 == target "" && !is_dirty { next }
     tag[$1] != $3 "" { next_at[$1] = asked[$1] = 0; count[$1] = $1 == self ? 2 : 0 }
-    next_at[$1] <= now && (count[$1] < 3 || lock == $1 " held" && failed == "-") && !(asked[$1] && failed == target "") {
+    next_at[$1] <= now && (lock == $1 " held" || count[$1] < 3 && !(asked[$1] && failed == target "")) {
       next_at[$1] = now + 10 * ++count[$1]
       if (length(target due $1) < (is_dirty ? 350 : 250)) due = due " " $1; else more = " *"
     }
@@ -232,6 +260,7 @@ watch() {
   is_keeper || return 0
   again ""
   load
+  [ "${SERF_EVENT:-}" != member-reap ] || end_reaped_run
   if [ "${SERF_EVENT:-}" = user ]; then
     read -r version || :
     offer "${SERF_USER_LTIME:-}" "$version"

@@ -2,6 +2,7 @@
 # Chat: a message when members fail, and when they are back.
 #
 # Handler: member-join,member-leave,member-failed,member-update,member-reap=webhook.sh
+# Required: set WEBHOOK_URL in the agent's environment.
 #
 # Posts {"text": "lb1: web1 (10.0.0.5) failed"} to WEBHOOK_URL, which Slack, Mattermost and Rocket.Chat understand;
 # Discord wants WEBHOOK_FIELD=content. You need `curl`.

@@ -22,6 +22,8 @@ const INCLUDES: [(&str, &str); 3] = [
 ];
 /// The comment that tells for which events a script is meant.
 const SPECIFICATION: &str = "# Handler";
+/// The comment that names a setting without which a script does nothing.
+const REQUIRED: &str = "# Required: ";
 const DEMO: &str = include_str!("../../handlers/demo.sh");
 
 struct Handler {
@@ -51,7 +53,7 @@ impl Handler {
         self.source.lines().nth(1).unwrap_or_default().trim_start_matches("# ")
     }
 
-    /// What the agents' configuration needs for the script at `path`, with whose it is.
+    /// What the agents' configuration needs for the script at `path`, with whose it is, and the required settings.
     fn configuration(&self, path: &Path) -> String {
         let file = format!("={}.sh", self.name);
         let path = format!("={}", word(&path.to_string_lossy()));
@@ -63,6 +65,9 @@ impl Handler {
                 |it: &str| serde_json::Value::from(it.replacen(&file, &path, 1)).to_string();
             let entries = specification.split(" and ").map(entry).collect::<Vec<_>>().join(", ");
             let _ = writeln!(text, "Configuration{whose}:\n  \"event_handlers\": [{entries}]");
+        }
+        for setting in self.source.lines().filter_map(|line| line.strip_prefix(REQUIRED)) {
+            let _ = writeln!(text, "Required: {setting}");
         }
         text
     }
@@ -204,6 +209,12 @@ mod tests {
             assert!(handler.about().ends_with('.'), "{}", handler.name);
             assert!(handler.configuration(Path::new("/x")).contains("=/x"), "{}", handler.name);
         }
+    }
+
+    #[test]
+    fn the_configuration_of_deploy_names_the_keeper_s_variable() {
+        let text = HANDLERS[0].configuration(Path::new("/x"));
+        assert!(text.contains("set DEPLOY_KEEPER to its node name"), "{text}");
     }
 
     #[test]

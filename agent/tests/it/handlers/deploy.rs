@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use uwasa_testkit::wait::wait_for;
 
-use crate::handlers::bench::{Bench, Done};
+use crate::handlers::bench::{Bench, Done, LB, WEB1};
 use crate::world::{Agent, Kind::Ours, Wire, World};
 
 /// What the keeper answers to a query.
@@ -178,4 +178,35 @@ fn the_first_format_of_a_receipt_is_read() {
     agents[0].does(&["event", "-coalesce=false", "deploy", "v1"]);
     deployed(&agents[0], "v1", 3);
     assert!(world.path("ran-web3").exists() && !world.path("ran-web2").exists());
+}
+
+#[test]
+fn only_a_host_without_a_receipt_of_its_own_says_that_it_is_new() {
+    let settings = ["DEPLOY_KEEPER=lb", "SERF_SELF_NAME=web1", "DEPLOY_STATE=DIR/receipt"];
+    for bench in Bench::both("deploy", &settings) {
+        bench.members(&[LB, WEB1]);
+        bench.write("query", "Response from 'lb': web1 1 held v2 1 stop 0\n");
+        bench.write("payload", "v2\n");
+        for (before, after) in [("", "new "), ("- other@10.0.0.9\n", "new "), ("-\n", "-\n")] {
+            bench.write("receipt", before);
+            let mut command = bench.command();
+            command.envs([("SERF_USER_EVENT", "deploy"), ("SERF_USER_LTIME", "5")]);
+            command.stdin(std::fs::File::open(bench.path("payload")).expect("a file"));
+            Done::from(command.output().expect("it runs")).declines("nothing to deploy");
+            assert!(bench.read("receipt").starts_with(after), "{before}");
+        }
+    }
+}
+
+#[test]
+fn the_status_names_the_remedy_for_a_holder_that_is_gone() {
+    for bench in Bench::both("deploy", &[]) {
+        bench.write("query", "Response from 'lb': web1 1 held v2 1 status ,web1:0,\n");
+        for (members, is_gone) in [(&[LB, WEB1][..], false), (&[LB], true)] {
+            bench.members(members);
+            let done = Done::from(bench.command().arg("status").output().expect("it runs"));
+            let remedy = "serf query -node=lb deploy-lock 'free web1'\n";
+            assert_eq!(done.errors.ends_with(remedy), is_gone, "{done:?}");
+        }
+    }
 }

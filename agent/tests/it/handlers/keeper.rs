@@ -1,6 +1,6 @@
 //! The decisions of the deploy keeper, for recorded queries.
 
-use crate::handlers::bench::{Bench, Done, LB, WEB1, WEB2};
+use crate::handlers::bench::{Bench, Done, LB, Member, WEB1, WEB2};
 use crate::handlers::deploy::keeper_says;
 
 /// Sends each query, and compares the start of "TARGET ROUND VERDICT VALUE" in its answer.
@@ -84,6 +84,100 @@ fn a_failed_newcomer_that_leaves_frees_the_lock_but_a_failed_canary_does_not() {
             ]);
             expect(&bench, &[("want web2", verdict)]);
         }
+    }
+}
+
+const DONE: Member<'_> = ("web1", WEB1.1, "alive", &[("deploy", "v2")]);
+
+/// Runs the keeper's handler of member events.
+fn watch(bench: &Bench, event: &str, member: &str) {
+    bench.write("payload", &format!("{member}\t10.0.0.9\t\t\n"));
+    let mut command = bench.command();
+    command.stdin(std::fs::File::open(bench.path("payload")).expect("a file"));
+    Done::from(command.arg("watch").env("SERF_EVENT", event).output().expect("it runs")).well();
+}
+
+/// Lets web1 finish v2, and the member `name` start it.
+fn next_starts(bench: &Bench, name: &str) {
+    expect(bench, &[("succeeded web1 1", "v2 1 noted"), (&format!("start {name} 2"), "v2 1 run")]);
+}
+
+#[test]
+fn a_failed_newcomer_that_is_pruned_frees_the_lock_but_a_failed_canary_does_not() {
+    for (name, verdict) in [("new", "v2 1 ready"), ("web2", "v2 1 wait")] {
+        for bench in started() {
+            next_starts(&bench, name);
+            expect(&bench, &[(&format!("failed {name} 2\n- v2"), "v2 1 noted")]);
+            // Neither a crash nor the view of a keeper that has just started is a removal.
+            for members in [&[DONE, (name, LB.1, "failed", &[])][..], &[DONE]] {
+                bench.members(members);
+                expect(&bench, &[("want web3", "v2 1 wait")]);
+            }
+            bench.members(&[LB, DONE]);
+            expect(&bench, &[("want web3", verdict)]);
+        }
+    }
+}
+
+#[test]
+fn a_host_that_takes_the_name_of_a_deployed_one_is_a_newcomer() {
+    for bench in started() {
+        next_starts(&bench, "web1");
+        expect(&bench, &[("failed web1 2\n- v2", "v2 1 noted")]);
+        bench.members(&[LB, ("web2", WEB2.1, "alive", DONE.3)]);
+        expect(&bench, &[("want web3", "v2 1 ready")]);
+    }
+}
+
+#[test]
+fn only_a_reap_ends_the_run_of_a_holder_that_is_gone() {
+    for bench in started() {
+        next_starts(&bench, "new");
+        bench.members(&[LB, DONE, ("new", LB.1, "left", &[])]);
+        watch(&bench, "member-reap", "new");
+        bench.members(&[LB, DONE]);
+        watch(&bench, "member-leave", "new");
+        watch(&bench, "member-reap", "newer");
+        expect(&bench, &[("want web3", "v2 1 wait")]);
+        watch(&bench, "member-reap", "new");
+        expect(&bench, &[("want web3", "v2 1 ready")]);
+    }
+}
+
+#[test]
+fn a_canary_that_is_reaped_during_its_run_stops_only_that_event() {
+    for (sent, verdict) in [("5 v2", "v2 1 wait"), ("6 v3", "v3 2 ready")] {
+        for bench in started() {
+            expect(&bench, &[(&format!("offer web2\n{sent}"), "")]);
+            bench.members(&[LB, WEB2]);
+            watch(&bench, "member-reap", "web1");
+            expect(&bench, &[("want web2", verdict), ("offer web2\n7 v2", "v2")]);
+            assert!(keeper_says(&bench, "want web2").well().contains(" ready "));
+        }
+    }
+}
+
+#[test]
+fn a_replacement_does_not_inherit_the_failure_of_its_name() {
+    after_start(&[
+        FAILS,
+        ("want web1\n5 - - -", "v2 1 stop"),
+        ("want web1\n5 - v1 new", "v2 1 stop"),
+        ("want web2\n5 - - new", "v2 1 wait"),
+        ("start web1 2\n5 - - new", "v2 1 run 2"),
+        ("failed web1 2\n- v2", "v2 1 noted"),
+        // The version may be why the hosts are replaced.
+        ("start web1 3\n5 - - new", "v2 1 stop"),
+    ]);
+}
+
+#[test]
+fn a_failed_holder_is_reminded_because_it_may_have_been_replaced() {
+    for bench in started() {
+        expect(&bench, &[FAILS]);
+        bench.write("lock.members", "web1 0 3 1 -\nweb2 0 0 1 -\nlb 0 3 0 -\n");
+        watch(&bench, "member-update", "web2");
+        assert_eq!(bench.read("events"), "lb v2 web1\n");
     }
 }
 
@@ -188,8 +282,7 @@ fn the_first_format_of_the_keeper_s_files_is_read() {
             bench.write("lock.rollout", "v2 3 1798761600 5 ,v2, 6 8 1 v2 ,new:3,\n");
             bench.write("lock.members", "web9 1798761660 2 1 v1\n");
             bench.write("lock.before", before);
-            let done = ("web1", WEB1.1, "alive", &[("deploy", "v2")][..]);
-            bench.members(&[("new", LB.1, "left", &[]), WEB2, done]);
+            bench.members(&[("new", LB.1, "left", &[]), WEB2, DONE]);
             expect(&bench, &[("want web2\n4 v1", verdict)]);
             assert!(bench.read("lock.members").contains("web9 1798761660 2 1 v1\n"));
         }
