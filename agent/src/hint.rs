@@ -13,6 +13,9 @@ pub(crate) enum Hint {
     NoAgent(String),
     /// This address accepted the connection, but not the RPC handshake.
     NoRpc(String),
+    /// A join failed, and this address has the port of RPC.
+    JoinToRpc(String),
+    NoPrivateAddress,
     EventType,
     Interface {
         name: String,
@@ -26,9 +29,21 @@ pub(crate) enum Hint {
     Dash(String),
     /// A flag behind the first positional argument.
     LateFlag(String),
+    /// An unknown command, flag or key that resembles a known one.
+    Misspelled {
+        kind: &'static str,
+        given: String,
+        meant: String,
+    },
+    /// A configuration key that was given as a flag, and has none.
+    OnlyKey(&'static str),
 }
 
 impl Hint {
+    pub(crate) fn misspelled_flag(given: &str, meant: &str) -> Self {
+        Self::Misspelled { kind: "flag", given: format!("-{given}"), meant: format!("-{meant}") }
+    }
+
     pub(crate) fn print(&self) {
         // There is nowhere else to report a failure.
         let _ = writeln!(io::stderr(), "{}", shown(&self.to_string(), ""));
@@ -55,6 +70,21 @@ impl fmt::Display for Hint {
                 "{addr:?} did not complete the RPC handshake. Set -rpc-addr or SERF_RPC_ADDR to the RPC port (7373 by default), not \
                  the gossip port (7946)"
             ),
+            Self::JoinToRpc(addr) => write!(
+                f,
+                "{addr:?} looks like an RPC address. Join the gossip address, which that agent's banner shows as \"Bind addr\" \
+                 (port 7946 by default)"
+            ),
+            Self::NoPrivateAddress => f.write_str(
+                "this host has no private address to advertise. Set -advertise to the address at which other members reach it, or \
+                 use -bind=127.0.0.1 for a cluster on this host alone",
+            ),
+            Self::Misspelled { kind, given, meant } => {
+                write!(f, "there is no {kind} {given:?}. Did you mean {meant:?}?")
+            }
+            Self::OnlyKey(key) => {
+                write!(f, "{key:?} has no flag. Set it in a JSON file, and name that with -config-file")
+            }
             Self::EventType => f.write_str(
                 "the event types are member-join, member-leave, member-failed, member-update, member-reap, user, user:NAME, query \
                  and query:NAME, separated by commas without spaces. If the = is part of the script, put *= before it",

@@ -5,7 +5,9 @@ use std::process::ExitCode;
 use uwasa_platform_runtime::service;
 
 use super::call::{Call, print, print_error};
+use crate::config::flag_hints;
 use crate::daemon;
+use crate::hint::Hint;
 
 /// Runs the command.
 pub(super) fn run(call: &Call<'_>) -> ExitCode {
@@ -19,6 +21,7 @@ fn run_agent(call: &Call<'_>) -> ExitCode {
         }
         // What the agent prints goes through its own writer, which marks it.
         print(&format!("==> {}", call.help()));
+        flag_hints(call.words()).iter().for_each(Hint::print);
         ExitCode::FAILURE
     })
 }

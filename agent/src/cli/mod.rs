@@ -37,6 +37,9 @@ use std::process::ExitCode;
 use call::print_error;
 pub(crate) use call::{Call, Program};
 use table::Entry;
+use uwasa_config_serf::nearest::nearest;
+
+use crate::hint::Hint;
 
 /// The status for a command that does not exist.
 const UNKNOWN_COMMAND: u8 = 127;
@@ -51,6 +54,15 @@ pub(crate) fn main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
         Decision::Usage { help } => {
             print_error(&usage::text(program));
             if help { ExitCode::SUCCESS } else { ExitCode::from(UNKNOWN_COMMAND) }
+        }
+        Decision::Unknown(given) => {
+            print_error(&usage::text(program));
+            let known: Vec<_> = table::ENTRIES.iter().map(|entry| entry.name).collect();
+            if let Some(meant) = nearest(given, &known) {
+                Hint::Misspelled { kind: "command", given: given.into(), meant: meant.into() }
+                    .print();
+            }
+            ExitCode::from(UNKNOWN_COMMAND)
         }
         Decision::Help(entry) => {
             print_error(&entry.help.text(program));
@@ -74,8 +86,10 @@ pub(crate) fn main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
 /// What is to be done.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Decision<'a> {
-    /// The general usage: asked for, or because there is no such command.
+    /// The general usage: asked for, or because no command is named.
     Usage { help: bool },
+    /// A word that is no command.
+    Unknown(&'a str),
     /// The help of a command.
     Help(&'static Entry),
     /// Flags that stand before their command.
@@ -91,7 +105,7 @@ fn decide(words: &[String]) -> Decision<'_> {
     let (before, command, after) =
         if version { (&words[..0], Some("version"), words) } else { split_at_command(words, end) };
     let Some(command) = command else { return Decision::Usage { help } };
-    let Some(entry) = table::find(command) else { return Decision::Usage { help: false } };
+    let Some(entry) = table::find(command) else { return Decision::Unknown(command) };
     let misplaced = before.iter().any(|word| word.starts_with('-') && word != "-version");
     if help {
         Decision::Help(entry)
@@ -124,7 +138,7 @@ mod tests {
             line.split(' ').map(|word| word.trim_matches('\'').to_owned()).collect();
         match decide(&words) {
             Decision::Usage { help: true } => "usage".to_owned(),
-            Decision::Usage { help: false } => "unknown".to_owned(),
+            Decision::Usage { help: false } | Decision::Unknown(_) => "unknown".to_owned(),
             Decision::Help(entry) => format!("help {}", entry.name),
             Decision::Misplaced(entry) => format!("misplaced {}", entry.name),
             Decision::Run(entry, words) => format!("run {} {}", entry.name, words.join(" ")),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use uwasa_config_serf::files::{Select, Source, Unread, load};
-use uwasa_config_serf::serf::{decode, invalid_durations};
+use uwasa_config_serf::serf::{decode, invalid_durations, misspelled_keys};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_platform_runtime::files::{Identity, identity};
 
@@ -37,9 +37,11 @@ pub(super) fn read(
             Ok(one) => config = config.merge(one),
             Err(mut more) => {
                 problems.append(&mut more);
-                hints.extend(
-                    invalid_durations(&text.unwrap_or_default()).into_iter().map(Hint::Duration),
-                );
+                let text = text.unwrap_or_default();
+                hints.extend(misspelled_keys(&text).into_iter().map(|(given, meant)| {
+                    Hint::Misspelled { kind: "configuration key", given, meant: meant.to_owned() }
+                }));
+                hints.extend(invalid_durations(&text).into_iter().map(Hint::Duration));
             }
         }
     }

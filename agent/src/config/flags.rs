@@ -1,12 +1,13 @@
 //! The flags of `agent`, and what they say as a [`Config`].
 
 use clap::{ArgMatches, Command};
+use uwasa_config_serf::serf::{RENAMED_FLAGS, key};
 use uwasa_core::collections::Order as _;
 
 use super::Config;
 use crate::driver::FlightSettings;
 use crate::go::duration;
-use crate::go::flags::{DURATION, FlagError, hints, integer, list, parse, switch, text};
+use crate::go::flags::{DURATION, FlagError, hints, integer, list, parse, switch, text, undefined};
 use crate::hint::Hint;
 
 /// What the command line says.
@@ -76,6 +77,18 @@ pub(super) fn read(words: &[String]) -> Result<Flags, FlagError> {
     let flight =
         flight.map_err(|error| problems.push(format!("Error: {error}"))).unwrap_or_default();
     Ok(Flags { config, paths: paths(&matches), flight, problems, hints: hints(&command(), words) })
+}
+
+/// The remedies for words that [`read`] refuses. A configuration key is a likelier mistake than a slip of the finger.
+pub(crate) fn flag_hints(words: &[String]) -> Vec<Hint> {
+    let command = command();
+    let as_key =
+        undefined(&command, words).and_then(|name| Some((name, key(&name.replace('-', "_"))?)));
+    let Some((name, key)) = as_key else { return hints(&command, words) };
+    let renamed = RENAMED_FLAGS.iter().find(|(_, it)| *it == key);
+    let flag = renamed.map_or_else(|| key.replace('_', "-"), |(flag, _)| (*flag).to_owned());
+    let is_flag = command.get_arguments().any(|arg| arg.get_long() == Some(&flag));
+    vec![if is_flag { Hint::misspelled_flag(name, &flag) } else { Hint::OnlyKey(key) }]
 }
 
 fn plain_flags(matches: &ArgMatches) -> Config {

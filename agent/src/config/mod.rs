@@ -7,6 +7,7 @@ mod hints;
 mod load;
 pub(crate) mod resolve;
 
+pub(crate) use flags::flag_hints;
 pub(crate) use hints::hints;
 pub(crate) use load::{LoadError, Loaded, level, load, log_format};
 pub(crate) use uwasa_config_serf::serf::{Config, changed, positive, summary};

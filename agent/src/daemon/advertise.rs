@@ -4,10 +4,12 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use ipnet::{Ipv4Net, Ipv6Net};
 
+use crate::config::Config;
 use crate::config::address::Endpoint;
 use crate::config::interface::Interfaces;
 use crate::event::{AgentEvent, Member};
 use crate::filter::Filter;
+use crate::hint::Hint;
 use crate::{agent::Agent, task};
 
 /// Events that may wait for the check; it does no waiting of its own.
@@ -50,6 +52,13 @@ pub fn choose(
             Err(format!("{FAILED} {missing}{remedy}"))
         }
     }
+}
+
+/// The remedy for a configuration for which [`choose`] finds no private address.
+pub(super) fn hint(config: &Config, interfaces: &Interfaces) -> Option<Hint> {
+    let binds_all = config.interface.is_empty() && config.bind.split(':').next() == Some("0.0.0.0");
+    (binds_all && config.advertise.is_empty() && interfaces.private_address().is_none())
+        .then_some(Hint::NoPrivateAddress)
 }
 
 /// What is likely to be wrong with an advertised address.
@@ -227,6 +236,20 @@ mod tests {
         let all = Endpoint { ip: None, port: 7_946 };
         assert_eq!(chosen(all, None, &["fd00::2"]).unwrap(), "[fd00::2]:7946");
         assert_eq!(chosen(all, None, &[]).unwrap(), "[::]:7946");
+    }
+
+    #[test]
+    fn only_a_start_that_lacks_a_private_address_gets_its_hint() {
+        let (defaults, none) = (Config::defaults, machine(&["169.254.1.1"]));
+        assert_eq!(hint(&defaults(), &none), Some(Hint::NoPrivateAddress));
+        assert_eq!(hint(&defaults(), &machine(&["10.1.1.1"])), None);
+        for config in [
+            Config { bind: "127.0.0.1".into(), ..defaults() },
+            Config { advertise: "8.8.8.8".into(), ..defaults() },
+            Config { interface: "eth".into(), ..defaults() },
+        ] {
+            assert_eq!(hint(&config, &none), None);
+        }
     }
 
     #[test]

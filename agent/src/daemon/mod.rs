@@ -21,7 +21,9 @@ use crate::agent::Agent;
 use crate::config::address::Endpoint;
 use crate::config::interface::Interfaces;
 use crate::config::resolve::{Resolved, resolve};
-use crate::config::{Config, LoadError, Loaded, changed, hints, level, load, log_format};
+use crate::config::{
+    Config, LoadError, Loaded, changed, flag_hints, hints, level, load, log_format,
+};
 use crate::descriptors;
 use crate::driver::FlightGuard;
 use crate::go::flags::FlagError;
@@ -66,7 +68,9 @@ pub(crate) fn run(words: &[String]) -> Result<ExitCode, FlagError> {
             return match error {
                 LoadError::Flags(error) if ui.0 == Format::Serf || error.0.is_empty() => Err(error),
                 LoadError::Flags(FlagError(text)) => {
-                    Ok(fail(ui, &[format!("{text}: 'serf agent -h' shows the flags")]))
+                    let code = fail(ui, &[format!("{text}: 'serf agent -h' shows the flags")]);
+                    ui.hints(&flag_hints(words));
+                    Ok(code)
                 }
                 LoadError::Problems(problems, hints) => {
                     let code = fail(ui, &problems);
@@ -82,7 +86,8 @@ pub(crate) fn run(words: &[String]) -> Result<ExitCode, FlagError> {
     }
     ui.hints(&loaded.hints);
     // Serf's order of checks finds an invalid key only during the start.
-    let later = hints(&loaded.config, &interfaces);
+    let mut later = hints(&loaded.config, &interfaces);
+    later.extend(advertise::hint(&loaded.config, &interfaces));
     let code = run_loaded(words, loaded, &interfaces, ui);
     ui.hints(&later);
     Ok(code)

@@ -6,6 +6,7 @@
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use uwasa_config_serf::nearest::nearest;
 
 use super::quote::quote;
 use super::{duration as go_duration, integer as go_integer};
@@ -95,7 +96,7 @@ pub fn parse(command: Command, words: &[String]) -> Result<ArgMatches, FlagError
     // A bad value that clap finds stands before the word that ended the translation.
     let matches = command.try_get_matches_from_mut(clap_words).map_err(|error| describe(&error))?;
     match misfit {
-        Some(error) => Err(error),
+        Some((_, error)) => Err(error),
         None => Ok(matches),
     }
 }
@@ -105,7 +106,7 @@ pub fn words(matches: &ArgMatches) -> impl ExactSizeIterator<Item = &str> {
     matches.get_many::<String>(WORDS).unwrap_or_default().map(String::as_str)
 }
 
-/// The remedies for invalid durations, and for flags that [`parse`] takes as positional words.
+/// The remedies for a misspelled flag, for invalid durations, and for flags that [`parse`] takes as positional words.
 pub(crate) fn hints(command: &Command, words: &[String]) -> Vec<Hint> {
     let find = |name: &str| command.get_arguments().find(|arg| arg.get_long() == Some(name));
     let (translated, _) = translate(command, words);
@@ -117,6 +118,11 @@ pub(crate) fn hints(command: &Command, words: &[String]) -> Vec<Hint> {
         if is_duration && !value.is_empty() && go_duration::parse(value).is_err() {
             hints.push(Hint::Duration(format!("-{name}")));
         }
+    }
+    if let Some(name) = undefined(command, words) {
+        let known: Vec<_> = command.get_arguments().filter_map(Arg::get_long).collect();
+        let meant = nearest(&name.replace('_', "-"), &known);
+        hints.extend(meant.map(|meant| Hint::misspelled_flag(name, meant)));
     }
     if words[..words.len() - rest.len()].last().is_some_and(|word| word == "--") {
         return hints;
@@ -135,14 +141,25 @@ pub(crate) fn hints(command: &Command, words: &[String]) -> Vec<Hint> {
     hints
 }
 
+/// The name of the flag at which [`parse`] stops because `command` does not have it.
+pub(crate) fn undefined<'a>(command: &Command, words: &'a [String]) -> Option<&'a str> {
+    let (word, _) = translate(command, words).1?;
+    let name = word.split_once('=').map_or(word, |(flag, _)| flag).trim_start_matches('-');
+    let is_defined = command.get_arguments().any(|arg| arg.get_long() == Some(name));
+    (!is_defined && !matches!(name, "h" | "help")).then_some(name)
+}
+
 /// A hyphen, or what a word processor makes of one.
 pub(crate) fn is_dash(c: char) -> bool {
     matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{ff0d}')
 }
 
 /// The words in the one form that clap understands without doubt, `--name=value … -- word …`, up to the first word that
-/// does not fit.
-fn translate(command: &Command, words: &[String]) -> (Vec<String>, Option<FlagError>) {
+/// does not fit. That word is returned with its error.
+fn translate<'a>(
+    command: &Command,
+    words: &'a [String],
+) -> (Vec<String>, Option<(&'a str, FlagError)>) {
     let mut translated = Vec::with_capacity(words.len() + 1);
     let mut rest = words.iter();
     loop {
@@ -157,7 +174,7 @@ fn translate(command: &Command, words: &[String]) -> (Vec<String>, Option<FlagEr
         }
         match translate_flag(command, word, &mut rest) {
             Ok(flag) => translated.push(flag),
-            Err(error) => return (translated, Some(error)),
+            Err(error) => return (translated, Some((word, error))),
         }
     }
     translated.push("--".to_owned());

@@ -38,11 +38,44 @@ fn commands_name_the_remedy() {
         ("event cool -5", 0, &[]),
         ("event coalesce", 0, &[]),
         ("query -timeout 5 load", 1, &["-timeout takes a number with a unit"]),
+        ("memebrs", 127, &[r#"no command "memebrs". Did you mean "members"?"#]),
+        ("bogus", 127, &[]),
+        ("members -rpc_auth=hush", 1, &[r#"no flag "-rpc_auth". Did you mean "-rpc-auth"?"#]),
+        ("members -bogus", 1, &[]),
+        ("members -name", 1, &[]),
         ("keys -install hush", 1, &["serf keygen"]),
         ("keys -install AAECAwQFBgcICQoLDA0ODw==", 1, &[]),
     ] {
         check(&agent.rpc.to_string(), line, code, expected);
     }
+}
+
+#[test]
+fn a_join_to_an_rpc_port_names_the_gossip_address() {
+    let world = World::new(Wire::Plain);
+    let agent = world.agent(Ours, "a").start();
+    let (rpc, other) = (agent.rpc.to_string(), world.empty_ip());
+    let mut serf = Command::new(Ours.program());
+    serf.args(["agent", "-node=b", &format!("-bind={other}"), &format!("-rpc-addr={other}:7302")]);
+    let second = uwasa_testkit::process::Process::start(&mut serf);
+    wait_for("it runs", || second.stdout().contains("running!").then_some(()));
+    check(&rpc, &format!("join b/{other}:7302"), 1, &[":7302\" looks like an RPC address"]);
+    check(&rpc, &format!("join {other}:7373"), 1, &["Join the gossip address"]);
+    check(&rpc, &format!("join {other}:7303"), 1, &[]);
+}
+
+#[test]
+fn misspelled_keys_name_the_right_ones() {
+    let world = World::new(Wire::Plain);
+    let keys =
+        r#"{"Bind": "", "bogus": 1, "mdns": {"iface": ""}, "node": "hush", "retry-join": []}"#;
+    world.write("a.json", keys);
+    let expected = [
+        r#"mean "interface""#,
+        r#"mean "node_name""#,
+        r#""retry-join". Did you mean "retry_join""#,
+    ];
+    check("", &format!("agent -config-file={}", world.path("a.json").display()), 1, &expected);
 }
 
 #[test]
@@ -60,6 +93,10 @@ fn a_refused_start_names_the_remedy() {
         (&file.replace("-config-file", "-keyring-file"), &["JSON list"]),
         ("-profile=none stray -encrpyt=hush", &["-encrpyt is not read"]),
         ("-profile=none", &[]),
+        ("-encrpyt=hush", &[r#"Did you mean "-encrypt"?"#]),
+        ("-retry_join=hush", &[r#"Did you mean "-retry-join"?"#]),
+        ("-node-name=hush", &[r#"Did you mean "-node"?"#]),
+        ("-leave-on-terminate", &[r#""leave_on_terminate" has no flag"#]),
     ] {
         check("", &format!("agent -bind={} {flags}", world.empty_ip()), 1, expected);
     }

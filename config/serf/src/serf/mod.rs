@@ -6,6 +6,7 @@ mod gossip;
 pub mod json;
 mod limits;
 mod options;
+mod spelling;
 
 use std::collections::BTreeMap;
 
@@ -14,6 +15,7 @@ pub use fields::{changed, key, keys};
 pub use gossip::{Gossip, check, summary};
 pub use limits::settle;
 pub use options::profile;
+pub use spelling::{RENAMED_FLAGS, misspelled_keys};
 
 /// Nanoseconds of one second.
 pub const SECOND: i64 = 1_000_000_000;
