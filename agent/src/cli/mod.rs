@@ -58,7 +58,9 @@ pub(crate) fn main(mut args: impl Iterator<Item = OsString>) -> ExitCode {
         Decision::Unknown(given) => {
             print_error(&usage::text(program));
             let known: Vec<_> = table::ENTRIES.iter().map(|entry| entry.name).collect();
-            if let Some(meant) = nearest(given, &known) {
+            // The nearest name to `start` is `swarm`, which would start a whole test cluster.
+            let meant = (given == "start").then_some("agent").or_else(|| nearest(given, &known));
+            if let Some(meant) = meant {
                 Hint::Misspelled { kind: "command", given: given.into(), meant: meant.into() }
                     .print();
             }
