@@ -35,7 +35,15 @@ fn the_search_finds_the_losses_of_earlier_rules() {
 #[test]
 fn pairs_of_runs_differ_under_the_rules_of_0_1_5_and_not_under_todays() {
     let dir = folder("audit-pairs");
-    for (seed, difference) in PAIRS {
+    for (seed, difference) in [
+        // An announcement before the join, a replay after a reconnect, and the report of a host that was cut off.
+        ("25", "host1 runs \"deploy 2\" of host2 only under Serf's"),
+        ("40", "host1 runs \"alert 1\" of host2 only under Serf's"),
+        ("57", "host1 runs \"alert 2\" of host2 only under Serf's"),
+        // A new seed behind the old name, and a snapshot that Serf's agent wrote.
+        ("24", "host1 lists host3 only under Uwasa's"),
+        ("30", "host2 runs \"deploy 2\" of host1 only under Serf's"),
+    ] {
         let search = |more: &[&str]| {
             sim(&dir, &[&["audit", "pairs", "--seed", seed, "--count", "1"], more].concat())
         };
