@@ -25,6 +25,7 @@ pub(super) enum Deputy {
 }
 
 /// What the agent does about a refused change.
+#[expect(clippy::large_enum_variant, reason = "it is returned once and never stored")]
 pub(super) enum Remedy {
     Send(Change, Deputy),
     /// It tries the change again at this time, when the failure of its check may have lasted long enough.

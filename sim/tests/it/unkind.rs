@@ -115,6 +115,11 @@ fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
         ("dns_from_full_follower", 9, "lookups beside a follower that lags"),
         ("election_on_slow_disks", 533, "incident throttled disks"),
         ("old_servers_boot_again", 37, "operation: the originals of moved servers boot"),
+        (
+            "retired_servers_boot_first",
+            37,
+            "operation: the originals boot first after a power failure",
+        ),
         ("recover_stays_armed", 443, "operation: recovery at the wrong time"),
         ("primary_rebuilt_acls", 18, "ACL primary datacenter rebuilt"),
         ("revoked_right_returns", 231, "ACL client cut off"),
