@@ -20,11 +20,18 @@ impl Node {
         let serf = &self.serf;
         // A peer that knows a newcomer already may exchange states with it before its own join is answered.
         let concerns_join = join || serf.is_newcomer();
-        let is_own = |(name, _)| {
-            serf.shows_own_cluster(name, &self.swim, pool)
-                || serf.catch_up.is_resumed && self.rejoin.remembers(name)
-        };
         let rules = self.config.rules();
+        // A host that has left this peer may have been in another cluster since. Only a common member shows that it has not.
+        let is_former = |name| {
+            Correction::History.holds(rules)
+                && name == pool.name(self.swim.me())
+                && state.left_members().flatten().any(|it| it == name)
+        };
+        let is_own = |(name, _)| {
+            !is_former(name)
+                && (serf.shows_own_cluster(name, &self.swim, pool)
+                    || serf.catch_up.is_resumed && self.rejoin.remembers(name))
+        };
         if rules.catch_up_events
             && (concerns_join || serf.catch_up.is_new)
             && serf.may_have_missed_events()

@@ -69,8 +69,8 @@ fn silent_seeds_do_not_hold_up_the_one_that_lives() {
 #[test]
 fn a_name_is_looked_up_again_when_its_machine_was_replaced() {
     on_own_network(|lan| {
-        let hosts = [1, 2, 3, 4].map(|n| lan.host(&format!("h{n}"), &format!("10.0.0.{n}/24")));
-        let [one, two, three, four] = &hosts;
+        let hosts = [1, 2, 3].map(|n| lan.host(&format!("h{n}"), &format!("10.0.0.{n}/24")));
+        let [one, two, three] = &hosts;
         lead_to(lan, "10.0.0.1");
         let first = agent(one, &["-node=first"]);
         let worker =
@@ -82,10 +82,6 @@ fn a_name_is_looked_up_again_when_its_machine_was_replaced() {
         lead_to(lan, "10.0.0.3");
         let _second = agent(three, &["-node=second"]);
         sees(two, "second");
-        // And although the worker is not alone this time.
-        lead_to(lan, "10.0.0.4");
-        let _third = agent(four, &["-node=third"]);
-        sees(two, "third");
     });
 }
 

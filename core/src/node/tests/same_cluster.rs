@@ -79,6 +79,19 @@ fn a_seed_that_returns_alone_is_joined_at_the_second_check() {
 }
 
 #[test]
+fn a_successor_that_answers_before_the_seed_has_failed_is_asked_again() {
+    let mut wire = quiet(Options::lan(), 2);
+    wire.check_seeds(0, &[1], 1);
+    wire.start_as(2, "successor");
+    wire.check_seeds(0, &[2], 3);
+    assert!(!wire.is_member(0, "successor"));
+    wire.crash(1);
+    wire.run(seconds(20));
+    wire.check_seeds(0, &[2], 2);
+    assert!(wire.is_member(0, "successor"));
+}
+
+#[test]
 fn a_new_address_behind_a_seed_name_is_joined_only_if_both_sides_are_alone() {
     for (has_left, has_company, its_seeds, is_joined) in [
         (true, false, &[2][..], true),

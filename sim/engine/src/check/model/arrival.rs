@@ -165,8 +165,9 @@ impl Process {
         if !step.rules.catch_up_events || !(concerns_join || self.arrival.is_new()) {
             return Ok(plain);
         }
+        let has_left = is_corrected && state.left_members().flatten().any(|it| it == me);
         let lists =
-            |is_it: &dyn Fn(&str) -> bool| state.status_ltimes().flatten().any(|it| is_it(it.0));
+            |is_it: &dyn Fn(&str) -> bool| names().any(|it| !(has_left && it == me) && is_it(it));
         let has_absent = lists(&|name| step.pool.find(name).is_some_and(|id| self.is_absent(id)));
         if !self.arrival.knows_events {
             let is_back = has_absent && !self.arrival.is_new();

@@ -265,10 +265,11 @@ impl Process {
             || is_back
             || is_new && has_moved
             || !self.healing.has_met;
-        let restarted_at = seed.fresh_since.filter(|_| is_same || is_failed || is_new && follows);
+        let restarted_at = seed.fresh_since.filter(|_| is_same || is_failed || is_new);
         if !is_known
             && restarted_at.is_some_and(|at| {
-                step.now - at < FRESH_FOR || has_seed && seeds.is_some() && !is_same && !is_failed
+                let may_be_founder = !follows || has_seed && seeds.is_some();
+                step.now - at < FRESH_FOR || may_be_founder && !is_same && !is_failed
             })
         {
             return false;

@@ -53,7 +53,8 @@ pub(super) fn differences(
             // Under Serf's rules, the member that has offered this history has itself missed it, and no other has it any more.
             let is_saved =
                 !run.is_joining && serf.forgotten.get(payload).is_some_and(|at| *at < run.at);
-            if !under_serf.ran.contains_key(payload) && !is_due && !is_saved {
+            let is_wanted = scenario.script.replaying.contains(&id.0);
+            if !under_serf.ran.contains_key(payload) && !is_due && !is_saved && !is_wanted {
                 add(
                     Kind::Foreign,
                     payload,
@@ -92,5 +93,9 @@ fn may_miss(
     let is_history = member.is_dialed && !sent.cluster.contains(&id) && is_unasked;
     // Serf's snapshot forgets what a join has skipped, so the next process runs it after all.
     let was_skipped = sent.ltime < member.skipped_before_restart;
-    !has_flag && (is_repeat || is_history || was_skipped)
+    // A lone host's events leave its queue together. Timing decides whether gossip brings them, and so whether they are coalesced.
+    let is_sibling =
+        |it: &Bytes| is_newer(it) && serf.sent[it].is_queued && serf.sent[it].from == sent.from;
+    let is_coalesced = sent.is_queued && own.members[&id].ran.keys().any(is_sibling);
+    is_coalesced || !has_flag && (is_repeat || is_history || was_skipped)
 }

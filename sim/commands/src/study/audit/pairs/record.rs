@@ -48,6 +48,8 @@ pub(super) struct Sent {
     pub(super) members: BTreeMap<MemberId, bool>,
     /// The sender's cluster then. For a sender that was alone, it is the first cluster that it has entered.
     pub(super) cluster: BTreeSet<MemberId>,
+    /// It is coalescable, and its sender was alone.
+    pub(super) is_queued: bool,
 }
 
 /// The sets that a chain of push/pulls has connected.
@@ -129,13 +131,18 @@ impl Record {
             (it.is_dialed, it.before_replay) = (!initiator && is_established, None);
             it.has_restarted = false;
         }
+        let united = &self.cluster_of(own) | &self.cluster_of(its);
+        let hosts = united.iter().filter(|it| self.cluster_of(**it).len() > 1);
+        let hosts = Vec::from_iter(hosts.map(|it| (*it, true)));
         self.clusters.unite(own, its);
         self.hosts.unite(node, peer);
-        let cluster = self.cluster_of(own);
-        let announced = self.sent.values_mut().filter(|it| it.cluster.len() == 1);
-        announced
-            .filter(|it| it.cluster.is_subset(&cluster))
-            .for_each(|it| it.cluster.clone_from(&cluster));
+        // What a lone host has sent waits in its queue, and is sent to the members of the first cluster that it enters.
+        for it in self.sent.values_mut() {
+            if it.cluster.len() == 1 && it.cluster.is_subset(&united) {
+                it.cluster.clone_from(&united);
+                it.members.extend(hosts.iter().copied());
+            }
+        }
     }
 
     fn cluster_of(&self, member: MemberId) -> BTreeSet<MemberId> {
@@ -180,12 +187,14 @@ impl Observer for &mut Record {
                 let state = world.nodes[node as usize].as_ref();
                 self.member(node).joined_at = state.map_or(0, |it| it.info().event_time);
             }
-            Fact::Asked { command: Command::UserEvent { name, payload, .. }, .. } => {
+            Fact::Asked { command: Command::UserEvent { name, payload, coalesce }, .. } => {
                 let state = world.nodes[node as usize].as_ref();
                 let (ltime, members) =
                     (state.map_or(0, |it| it.info().event_time), self.members_beside(node));
                 let cluster = self.cluster_of(self.current[&node]);
-                let sent = Sent { name: name.clone(), from: node, ltime, members, cluster };
+                let is_queued = *coalesce && cluster.len() == 1;
+                let sent =
+                    Sent { name: name.clone(), from: node, ltime, members, cluster, is_queued };
                 self.sent.insert(payload.clone(), sent);
             }
             Fact::Event(Event::User(event)) => {
