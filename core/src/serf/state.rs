@@ -89,6 +89,8 @@ impl Serf {
     ) {
         let clocks = state.clocks;
         let missed = self.first_missed_event()..clocks.event;
+        // A node that has been in a cluster since its leave withholds only what it may have run before.
+        let last_run = self.catch_up.before_leave.filter(|_| !self.catch_up.is_new);
         self.catch_up.before_leave.take_if(|_| clocks.event > 1);
         let sane_events = self.events.witness_next(clocks.event);
         // Intents and events carry times of their own, which are looked at one by one.
@@ -114,7 +116,7 @@ impl Serf {
             self.events.ignore_before(clocks.event);
         }
         if old == OldEvents::Withhold && sane_events {
-            self.catch_up.history_below = clocks.event;
+            self.catch_up.history_below = last_run.map_or(clocks.event, |it| it + 1);
             self.catch_up.history_merges = HISTORY_MERGES;
         }
         self.catch_up.history_merges -= u8::from(old == OldEvents::WithholdRest);

@@ -80,8 +80,8 @@ impl Serf {
     pub(in crate::serf) fn is_history(&self, ltime: u64, old: OldEvents) -> bool {
         let past = &self.catch_up;
         let is_open = || past.withheld.range((ltime, 0)..=(ltime, usize::MAX)).next().is_none();
-        old == OldEvents::Withhold
-            || old == OldEvents::WithholdRest && ltime < past.history_below && is_open()
+        ltime < past.history_below
+            && (old == OldEvents::Withhold || old == OldEvents::WithholdRest && is_open())
     }
 
     /// The event that was buffered last at this Lamport time does not run. Returns its place in the buffer.

@@ -67,8 +67,9 @@ impl Arrival {
     /// Takes the history out of the new events of a peer whose event clock is `clock`.
     pub(super) fn withhold(&mut self, news: &mut Vec<UserEvent>, old: OldEvents, clock: u64) {
         if old == OldEvents::Withheld {
-            (self.history_below, self.merges_left) = (clock, 16);
-            self.withheld.append(news);
+            let end = self.before_leave.filter(|_| !self.is_new()).map_or(clock, |it| it + 1);
+            (self.history_below, self.merges_left) = (end, 16);
+            self.withheld.extend(news.extract_if(.., |it| it.ltime < end));
         } else if old == OldEvents::RestWithheld && self.merges_left > 0 {
             self.merges_left -= 1;
             let is_gap = |it: &mut UserEvent| {
