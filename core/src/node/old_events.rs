@@ -66,7 +66,10 @@ impl Node {
                 OldEvents::Skip
             } else if is_wanted || !is_established() && !past.is_sought {
                 OldEvents::Deliver
-            } else if past.is_sought && state.left_members().flatten().any(|it| it == me) {
+            } else if past.is_new
+                && past.is_sought
+                && state.left_members().flatten().any(|it| it == me)
+            {
                 // Serf never dials a seed that has left. This peer may lack events that the seed has run, and others still have.
                 OldEvents::Skip
             } else {

@@ -179,14 +179,15 @@ impl Serf {
             standing.is_some_and(|it| it.knows_caller) || is_failed && is_same || has_same_seeds;
         let is_trusted = is_known || has_moved || !seeds.has_met;
         // The name may have been pointed at the first host of another cluster. Only a node that has lost all members follows it.
-        // The others keep asking, since they may not have noticed that loss yet.
         let follows = swim.alive_len() <= 1 || !Correction::NewSeeds.holds(rules);
-        let may_be_restarted = is_fresh && (is_same || is_failed || is_new);
+        let has_waited =
+            seed.fresh_since.is_some_and(|since| cx.now.nanos_since(since) >= FRESH_FOR);
+        // It may not have noticed that loss yet.
+        let may_follow = follows || !has_waited || swim.has_suspects();
+        let may_be_restarted = is_fresh && (is_same || is_failed || is_new && may_follow);
         // Beside a live seed, a lone agent whose own seeds do not lead here may be the first of another cluster.
         let may_be_founder = has_seed && standing.is_some_and(|it| it.seed_list.is_some());
-        let is_settled =
-            seed.fresh_since.is_some_and(|since| cx.now.nanos_since(since) >= FRESH_FOR)
-                && (is_same || is_failed || follows && !may_be_founder);
+        let is_settled = has_waited && (is_same || is_failed || follows && !may_be_founder);
         if !is_trusted && may_be_restarted && !is_settled {
             return false;
         }

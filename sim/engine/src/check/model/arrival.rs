@@ -149,8 +149,9 @@ impl Process {
             let is_unasked = !self.commands.has_join(false) && !self.driver.replays;
             let has_history = names().count() > 1 || self.arrival.is_sought;
             if is_corrected && is_unasked && !self.arrival.has_own_snapshot && has_history {
-                let is_back =
-                    self.arrival.is_sought && state.left_members().flatten().any(|it| it == me);
+                let is_back = self.arrival.is_new()
+                    && self.arrival.is_sought
+                    && state.left_members().flatten().any(|it| it == me);
                 if is_back { OldEvents::Skipped } else { OldEvents::Withheld }
             } else {
                 skips_if(is_asked || is_unasked && !is_corrected)

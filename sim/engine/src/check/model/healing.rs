@@ -255,6 +255,8 @@ impl Process {
             && seeds == Some(digest(&self.healing.last_list, None));
         let has_company = self.table.count(|it| it.is_live() && it.profile.node != self.me) > 0;
         let follows = !has_company || !Correction::NewSeeds.holds(&step.rules);
+        let has_suspects =
+            self.table.count(|it| it.state == Some(uwasa_core::trace::MemberState::Suspect)) > 0;
         let seed = self.healing.seeds.entry(to).or_default();
         let (is_new, is_added) =
             (step.now < seed.new_until, is_strict && member.is_none() && seed.new_until > 0);
@@ -265,7 +267,9 @@ impl Process {
             || is_back
             || is_new && has_moved
             || !self.healing.has_met;
-        let restarted_at = seed.fresh_since.filter(|_| is_same || is_failed || is_new);
+        let restarted_at = seed.fresh_since.filter(|at| {
+            is_same || is_failed || is_new && (follows || has_suspects || step.now - at < FRESH_FOR)
+        });
         if !is_known
             && restarted_at.is_some_and(|at| {
                 let may_be_founder = !follows || has_seed && seeds.is_some();

@@ -132,8 +132,8 @@ impl Record {
             it.has_restarted = false;
         }
         let united = &self.cluster_of(own) | &self.cluster_of(its);
-        let hosts = united.iter().filter(|it| self.cluster_of(**it).len() > 1);
-        let hosts = Vec::from_iter(hosts.map(|it| (*it, true)));
+        let hosts = self.current.values().filter(|it| self.cluster_of(**it).len() > 1);
+        let hosts = Vec::from_iter(hosts.map(|it| (*it, united.contains(it))));
         self.clusters.unite(own, its);
         self.hosts.unite(node, peer);
         // What a lone host has sent waits in its queue, and is sent to the members of the first cluster that it enters.
