@@ -26,7 +26,9 @@ fn a_recording_of_format_1_replays_and_makes_a_report() {
 #[test]
 fn recordings_with_a_release_number_or_forgotten_names_replay() {
     let dir = folder("files-flight-release");
-    for file in ["recording-0.1.5.flight", "recording-free-names.flight"].map(stored) {
+    for file in ["recording-0.1.5.flight", "recording-0.1.6.flight", "recording-free-names.flight"]
+        .map(stored)
+    {
         let output = sim(&dir, &["replay", file.to_str().expect("UTF-8"), "--out", "out"]);
         assert!(
             output.status.success() && text(&output.stdout).contains("no divergence"),

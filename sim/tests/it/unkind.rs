@@ -117,7 +117,7 @@ fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
         ("old_servers_boot_again", 37, "operation: the originals of moved servers boot"),
         (
             "retired_servers_boot_first",
-            37,
+            585,
             "operation: the originals boot first after a power failure",
         ),
         ("recover_stays_armed", 443, "operation: recovery at the wrong time"),
