@@ -97,5 +97,7 @@ fn may_miss(
     let is_sibling =
         |it: &Bytes| is_newer(it) && serf.sent[it].is_queued && serf.sent[it].from == sent.from;
     let is_coalesced = sent.is_queued && own.members[&id].ran.keys().any(is_sibling);
-    is_coalesced || !has_flag && (is_repeat || is_history || was_skipped)
+    // Under Serf's rules it has survived only at a member that ran it by one of these exceptions.
+    let is_gone = own.forgotten.get(payload).is_some_and(|at| *at < member.ran[payload].at);
+    is_coalesced || is_gone || !has_flag && (is_repeat || is_history || was_skipped)
 }
