@@ -17,13 +17,14 @@ const PAGES: [&str; 5] = [
     include_str!("../../../../../docs/sim/api-clients.md"),
 ];
 
-const NOT_DRAWN: [(&str, &[&str]); 9] = [
+const NOT_DRAWN: [(&str, &[&str]); 10] = [
     ("they change only the report", &["seeds", "compare_with_serf", "series_bucket"]),
     ("it switches checkers off", &["unchecked"]),
     ("they repeat the runs of earlier releases", &["legacy_joins", "release"]),
     ("a correct cluster fails under it", &["strict"]),
     ("it saves time in large runs by skipping work", &["share_answers"]),
     ("its worlds are too small to sample bytes", &["exact_bytes"]),
+    ("`sim audit pairs` draws them", &["coalesce", "moves", "snapshot_by"]),
     ("it is drawn for applications", &["wipe"]),
     (
         "they are other ways to write `move`, `leave` or `crash`, and `[[service]]`",
