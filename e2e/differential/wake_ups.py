@@ -176,8 +176,8 @@ class Trial:
             connection.close()
 
 
-def missed(case: Case, theirs: Cluster, ours: dict[str, Cluster], pause: float, patience: float) -> list[Difference]:
-    """The reads of ours that still wait after `patience` seconds, although Consul's has returned within `pause`."""
+def missed(case: Case, theirs: Cluster, ours: dict[str, Cluster], pause: float, timeout: float) -> list[Difference]:
+    """The reads of ours that still wait after `timeout` seconds, although Consul's has returned within `pause`."""
     reference = Trial(theirs, ("server",), case)
     trials = {name: Trial(it, it.tested_agents, case) for name, it in ours.items()}
     time.sleep(pause)
@@ -198,7 +198,7 @@ def missed(case: Case, theirs: Cluster, ours: dict[str, Cluster], pause: float, 
             if path in wanted
         ]
 
-    until(lambda: not differences(), patience)
+    until(lambda: not differences(), timeout)
     found = differences()
     for trial in (reference, *trials.values()):
         trial.close()
