@@ -4,9 +4,10 @@ use bytes::Bytes;
 use uuid::Uuid;
 use uwasa_testkit::campaign;
 
+use super::shape::CheckShape;
 use super::{Format, Impact, Operation, QueryMeta, Read};
 use crate::acl::Authorizer;
-use crate::entry::{Change, Command, Coordinate, LocalDetails, PreparedQuery, Timing};
+use crate::entry::{Change, Command, Coordinate, Entry, LocalDetails, PreparedQuery, Timing};
 use crate::http::testing::context;
 use crate::http::{self, Parsed};
 use crate::store::delta::Subject;
@@ -175,4 +176,19 @@ fn a_changed_result_raises_the_index_and_wakes_the_watcher() {
         "only {changing} of {} reads have ever changed",
         reads.len()
     );
+}
+
+/// Only early releases have stored such an instance. A token that may not read it used to see its name.
+#[test]
+fn an_instance_without_an_id_lends_no_name_to_the_checks_of_its_node() {
+    let (mut store, mut draw, mut seen) = (Store::default(), Draw(2), 0);
+    for index in 1..300 {
+        store.apply(index, &Entry { at: index, change: draw.change(&store) });
+        for row in store.checks().all().filter(|row| row.check.service_id.is_empty()) {
+            seen += usize::from(store.services().get(&row.node, "").is_some());
+            let shown = serde_json::to_value(CheckShape::of_row(&store, row)).unwrap();
+            assert_eq!(shown["ServiceName"], "");
+        }
+    }
+    assert!(seen > 0, "the history has no such instance");
 }

@@ -93,7 +93,7 @@ impl Store {
             return;
         }
         let service =
-            self.services.get(node, &check.service_id).map_or("", |row| &row.service.name);
+            self.services.of_check(node, &check.service_id).map_or("", |row| &row.service.name);
         let change = self.recent_change(ChangeKind::Check, node, service);
         let [check, check_id, from, to] = [&check.name, &check.id, from, to].map(cut);
         self.push_recent(RecentChange { check, check_id, from, to, ..change });

@@ -40,6 +40,12 @@ impl Services {
         self.rows.get(&(folded(node), id.to_owned()))
     }
 
+    /// The instance to which a check with this `service_id` belongs. The empty id stands for the node, also beside an instance
+    /// that an early release has stored under that id.
+    pub(crate) fn of_check(&self, node: &str, service_id: &str) -> Option<&ServiceRow> {
+        self.get(node, service_id).filter(|_| !service_id.is_empty())
+    }
+
     /// The socket path, named ports and mesh fields of an instance, if it has any.
     pub(crate) fn listeners(&self, row: &ServiceRow) -> Option<&Listeners> {
         // Most catalogs have none, and then a read allocates no key.

@@ -210,7 +210,7 @@ impl Snapshot {
                 owns && !caller.forbids(right) || caller.allows(right)
             };
             let checks = store.checks.of_node(name).filter(|row| {
-                store.services.get(name, &row.check.service_id).as_ref().is_none_or(shows)
+                store.services.of_check(name, &row.check.service_id).as_ref().is_none_or(shows)
             });
             snapshot.nodes.push(row.clone());
             for row in store.services.of_node(name).filter(shows) {

@@ -384,7 +384,7 @@ impl<'a> CheckShape<'a> {
     pub(crate) fn of_row(store: &'a Store, row: &'a CheckRow) -> Self {
         let node = store.nodes().get(&row.node).map_or(row.node.as_str(), |node| &node.node.name);
         let service =
-            store.services().get(&row.node, &row.check.service_id).map(|row| &row.service);
+            store.services().of_check(&row.node, &row.check.service_id).map(|row| &row.service);
         Self::new(node, &row.check, service, (row.create_index, row.modify_index))
             .defined(store.checks().definition(&row.node, &row.check.id))
             .timed(store.checks().timing(row))

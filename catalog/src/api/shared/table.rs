@@ -136,8 +136,6 @@ impl<'a> Listing<'a> {
         let (mut repeats, mut added) = (Repeats::new(store), 0);
         let rows = refresh(store, name, former, |instances, rows| {
             let node = store.nodes().get(&instances[0].node)?;
-            // An instance without an id would lend its name and tags to the checks of its node.
-            store.services().get(&instances[0].node, "").is_none().then_some(())?;
             instances.iter().try_for_each(|instance| {
                 let row = self.row(node, instance, &mut repeats)?;
                 added += row.bytes();

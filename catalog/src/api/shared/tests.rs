@@ -78,11 +78,6 @@ fn shared_answers_and_their_audit_equal_computed_ones_through_a_history() {
                     at,
                 )])
             }
-            // An instance without an id switches tables off.
-            Change::Register(mut it) if index < 2_000 => {
-                it.service.take_if(|it| it.id.is_empty());
-                Change::Register(it)
-            }
             change => change,
         };
         store.apply(index, &Entry { at: index, change });

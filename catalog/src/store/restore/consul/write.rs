@@ -217,7 +217,7 @@ pub fn write(store: &Store, datacenter: &str, mut out: impl Write) -> io::Result
 
 fn check(store: &Store, node: &str, found: &CheckRow) -> Value {
     let check = &found.check;
-    let service = store.services().get(node, &check.service_id).map(|row| &row.service);
+    let service = store.services().of_check(node, &check.service_id).map(|row| &row.service);
     let fields = values::check(node, check, service, store.checks().definition(node, &check.id));
     row(fields, found.create_index, found.modify_index)
 }
