@@ -55,6 +55,14 @@ fn pairs_of_runs_differ_under_the_rules_of_0_1_5_and_not_under_todays() {
     }
 }
 
+/// Serf's agent refuses the old events of a merging cluster here only because it has skipped those of its own.
+#[test]
+fn a_join_of_the_own_cluster_sets_no_floor_for_a_later_merge() {
+    let output =
+        sim(&folder("audit-floor"), &["audit", "pairs", "--seed", "304086", "--count", "1"]);
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+}
+
 #[test]
 fn a_scenario_of_the_search_can_be_printed_and_run() {
     let dir = folder("audit-print");

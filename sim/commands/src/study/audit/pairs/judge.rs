@@ -54,7 +54,12 @@ pub(super) fn differences(
             let is_saved =
                 !run.is_joining && serf.forgotten.get(payload).is_some_and(|at| *at < run.at);
             let is_wanted = scenario.script.replaying.contains(&id.0);
-            if !under_serf.ran.contains_key(payload) && !is_due && !is_saved && !is_wanted {
+            // After a join of its own cluster, Serf's agent refuses all earlier Lamport times, and so loses events of that cluster.
+            // A later push/pull does not say in which cluster an event was sent, so a member that loses none also runs this one.
+            let is_unskipped = !run.is_joining
+                && serf.sent.get(payload).is_some_and(|it| it.ltime < under_serf.rejoined_at);
+            let is_allowed = is_due || is_saved || is_wanted || is_unskipped;
+            if !under_serf.ran.contains_key(payload) && !is_allowed {
                 add(
                     Kind::Foreign,
                     payload,

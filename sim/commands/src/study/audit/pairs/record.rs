@@ -37,6 +37,10 @@ pub(super) struct Member {
     /// The event clock after its last join without replay, and that of the last such join of an earlier process.
     joined_at: u64,
     pub(super) skipped_before_restart: u64,
+    /// The join that is under way has reached a member of its own cluster.
+    joins_own_cluster: bool,
+    /// The event clock after its last join of its own cluster without replay.
+    pub(super) rejoined_at: u64,
 }
 
 #[derive(Debug)]
@@ -126,7 +130,10 @@ impl Record {
         let (own, its) = (self.current[&node], self.current[&peer]);
         // The peer has not merged this exchange yet if it has begun it.
         let is_established = self.member(peer).has_met;
+        let is_joining = initiator && self.joins.iter().any(|it| it.0 == node);
+        let joins_own_cluster = is_joining && self.clusters.are_one(own, its);
         let it = self.member(node);
+        it.joins_own_cluster |= joins_own_cluster;
         if !std::mem::replace(&mut it.has_met, true) {
             (it.is_dialed, it.before_replay) = (!initiator && is_established, None);
             it.has_restarted = false;
@@ -185,7 +192,11 @@ impl Observer for &mut Record {
             Fact::Done { op, .. } if self.joins.contains(&(node, op)) => {
                 self.joins.remove(&(node, op));
                 let state = world.nodes[node as usize].as_ref();
-                self.member(node).joined_at = state.map_or(0, |it| it.info().event_time);
+                let it = self.member(node);
+                it.joined_at = state.map_or(0, |it| it.info().event_time);
+                if std::mem::take(&mut it.joins_own_cluster) {
+                    it.rejoined_at = it.joined_at;
+                }
             }
             Fact::Asked { command: Command::UserEvent { name, payload, coalesce }, .. } => {
                 let state = world.nodes[node as usize].as_ref();
