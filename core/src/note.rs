@@ -167,6 +167,13 @@ pub enum Note {
         /// The member that had this address.
         former: Option<NodeId>,
     },
+    /// A search for reachable members has ended. It began because a probe had failed and most of its relays were silent too.
+    Searched {
+        /// The pings that it has sent.
+        pinged: usize,
+        /// The members that have answered.
+        answered: usize,
+    },
     /// Most members have failed in a short time, or none answers this node's probes. It may be cut off.
     MassFailure {
         /// The members that have failed so far.

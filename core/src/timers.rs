@@ -44,7 +44,7 @@ pub enum TimerKind {
     QueryEnd(QueryId),
     /// A delivered query can no longer be answered.
     QueryExpiry(QueryId),
-    /// A suspicion expires.
+    /// A suspicion expires. With the node's own id, the next step of its search for reachable members is due.
     Suspicion(NodeId),
     /// A relayed probe was not answered in time; the number is the relay's own.
     Relay(u32),

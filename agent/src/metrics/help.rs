@@ -74,6 +74,8 @@ const KNOWN: &[(&str, &str)] = &[
     ("telemetry.prometheus.refused", "Prometheus connections evicted for new ones"),
     ("uwasa.datagrams", "Packets received"),
     ("uwasa.events.missed", "Missed user events that the peer no longer had at a rejoin"),
+    ("uwasa.search.answers", "Members that answered a search for reachable members"),
+    ("uwasa.search.pings", "Pings of searches for reachable members"),
 ];
 
 /// Beginnings of names whose ends others choose.

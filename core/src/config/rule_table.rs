@@ -68,6 +68,10 @@ pub enum Correction {
     AddedEvents,
     /// A node that has live members does not join a lone agent at a new address of a seed's name.
     NewSeeds,
+    /// A node that is cut off from most members searches for those that it can reach, and gossips to them.
+    Search,
+    /// A `dead` message from another member leaves the suspect the shortest timeout for its refutation.
+    TimeToRefute,
 }
 
 impl Correction {
@@ -85,6 +89,8 @@ impl Correction {
             Self::History => (Release::V0_1_6, rules.catch_up_events),
             Self::AddedEvents => (Release::V0_1_6, rules.ordered_events),
             Self::NewSeeds => (Release::V0_1_6, !rules.is_serf()),
+            Self::Search => (Release::V0_1_6, rules.ring_gossip && !rules.legacy_rules),
+            Self::TimeToRefute => (Release::V0_1_6, rules.verify_deaths && !rules.legacy_rules),
         };
         applies && rules.release >= since
     }
@@ -126,6 +132,10 @@ mod tests {
             (History, Release::V0_1_6, StateRules { catch_up_events: false, ..on }),
             (AddedEvents, Release::V0_1_6, StateRules { ordered_events: false, ..on }),
             (NewSeeds, Release::V0_1_6, StateRules::serf()),
+            (Search, Release::V0_1_6, StateRules { ring_gossip: false, ..on }),
+            (Search, Release::V0_1_6, StateRules { legacy_rules: true, ..on }),
+            (TimeToRefute, Release::V0_1_6, StateRules { verify_deaths: false, ..on }),
+            (TimeToRefute, Release::V0_1_6, StateRules { legacy_rules: true, ..on }),
         ];
         for (correction, since, without) in table {
             assert!(!correction.holds(&without) && !correction.holds(&StateRules::serf()));

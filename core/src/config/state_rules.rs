@@ -56,8 +56,8 @@ rules! {
     ordered_events: V0_1_2, true, Some(true);
     /// Gossip a new broadcast at once, within the same transmit limit. Off: at the next gossip tick.
     eager_gossip: V0_1_2, true, Some(false);
-    /// Send up to three transmissions of a broadcast to this node's neighbors in an order that all members share. Off: all
-    /// targets are random.
+    /// Send up to three transmissions of a broadcast to this node's neighbors in an order that all members share. A node that
+    /// is cut off from most members also searches for the others, and prefers them. Off: all targets are random.
     ring_gossip: V0_1_2, true, Some(false);
     /// Ping a member before declaring it dead, and before accepting that verdict from another member. Off: a `dead`
     /// message and an expired suspicion take effect unchecked.

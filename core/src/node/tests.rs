@@ -12,6 +12,7 @@ mod newcomers;
 mod order;
 mod probes;
 mod queries;
+mod reach;
 mod restarts;
 mod rules;
 mod same_cluster;

@@ -38,18 +38,15 @@ impl Swim {
     pub(super) fn on_gossip_tick(&mut self, cx: &mut SwimCx<'_>) {
         cx.timers.clear(TimerKind::Gossip);
         self.pay_round(cx);
-        let (me, now) = (self.me, cx.now);
-        let dead_for = duration_nanos(cx.config.gossip_to_the_dead);
+        let (me, now, config) = (self.me, cx.now, cx.config);
         let neighbor = self.next_neighbor(cx);
-        let random = cx.config.gossip_nodes as usize - usize::from(neighbor.is_some());
-        let targets = self.table.random(random, cx.rng, |table, id| {
-            id != me
-                && Some(id) != neighbor
-                && table
-                    .get(id)
-                    .is_some_and(|member| hears_gossip(table, id, member.state, now, dead_for))
+        let mut chosen = self.next_reachable(neighbor, cx);
+        chosen.extend(neighbor);
+        let random = config.gossip_nodes as usize - chosen.len();
+        let others = self.table.random(random, cx.rng, |table, id| {
+            id != me && !chosen.contains(&id) && hears_gossip(table, id, now, config)
         });
-        for target in neighbor.into_iter().chain(targets) {
+        for target in chosen.into_iter().chain(others) {
             if let Some(member) = self.table.get(target) {
                 cx.send(Send::Gossip { to: member.profile });
             }
@@ -89,16 +86,11 @@ impl Swim {
 }
 
 /// Suspects must hear of it to refute; the recently dead too. Those who left are not told.
-fn hears_gossip(
-    table: &MemberTable,
-    id: NodeId,
-    state: MemberState,
-    now: Instant,
-    dead_for: u64,
-) -> bool {
-    match state {
+pub(super) fn hears_gossip(table: &MemberTable, id: NodeId, now: Instant, config: &Config) -> bool {
+    let is_recent = |at| now.nanos_since(at) <= duration_nanos(config.gossip_to_the_dead);
+    table.get(id).is_some_and(|member| match member.state {
         MemberState::Alive | MemberState::Suspect => true,
-        MemberState::Dead => table.changed_at(id).is_some_and(|at| now.nanos_since(at) <= dead_for),
+        MemberState::Dead => table.changed_at(id).is_some_and(is_recent),
         MemberState::Left => false,
-    }
+    })
 }

@@ -10,6 +10,7 @@ mod pending_address;
 mod precedence;
 mod probe;
 mod push_pull;
+mod reach;
 mod relay;
 mod returns;
 mod rival;
@@ -80,6 +81,8 @@ pub(crate) struct Swim {
     spread: spread::Spread,
     #[serde(default)]
     returns: returns::Returns,
+    #[serde(default)]
+    reach: reach::Reach,
     /// The random wait before the first push/pull period is over.
     push_pull_staggered: bool,
 }
@@ -126,6 +129,7 @@ impl Swim {
             queue: BroadcastQueue::default(),
             gossip_phase: 0,
             returns: returns::Returns::default(),
+            reach: reach::Reach::default(),
             spread: spread::Spread::default(),
             push_pull_staggered,
         };
@@ -184,6 +188,7 @@ impl Swim {
     /// Adds the ids that it holds without a profile.
     pub(crate) fn hold_names(&self, held: &mut Vec<NodeId>) {
         held.extend(self.pending_addresses.keys());
+        self.reach.hold_names(held);
         for fact in self.queue.items() {
             if let Fact::Suspect { node, from, .. } | Fact::Dead { node, from, .. } =
                 fact.clone().into()
@@ -359,6 +364,7 @@ impl Swim {
             TimerKind::ProbeTick => self.on_probe_tick(due, cx),
             TimerKind::Gossip => self.on_gossip_tick(cx),
             TimerKind::PushPull => self.on_push_pull_tick(cx),
+            TimerKind::Suspicion(id) if id == self.me => self.advance_search(cx),
             TimerKind::Suspicion(id) => self.on_suspicion_expired(id, cx),
             TimerKind::Relay(seq_no) => self.on_relay_timeout(seq_no, cx),
             TimerKind::Leave

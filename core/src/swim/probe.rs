@@ -10,6 +10,7 @@ use crate::layer::{Name, Send, SwimCx};
 use crate::note::Note;
 use crate::pool::{NodeId, ProfileId};
 use crate::stats::{DropReason, bump};
+use crate::swim::reach::Nacks;
 use crate::swim::{Member, Swim};
 use crate::time::{Instant, duration_nanos};
 use crate::timers::{TimerKind, Timers};
@@ -37,6 +38,9 @@ pub(super) struct ProbeRound {
     /// The ping could not leave this machine.
     #[serde(default)]
     is_unsent: bool,
+    /// When the relays were asked.
+    #[serde(default)]
+    asked_at: Instant,
 }
 
 impl ProbeRound {
@@ -90,6 +94,7 @@ impl Swim {
             nacks_received: 0,
             stream_acked: false,
             is_unsent: false,
+            asked_at: cx.now,
         });
         bump(&mut cx.stats.probes);
         cx.trace(Trace::ProbeStarted { target, seq_no });
@@ -189,7 +194,7 @@ impl Swim {
         bump(&mut cx.stats.probes_indirect);
         let relays = u32::try_from(relays.len()).expect("at most 64 relays");
         cx.trace(Trace::ProbeIndirect { target, seq_no, relays, stream });
-        round.indirect = true;
+        (round.indirect, round.asked_at) = (true, cx.now);
         cx.timers.set(TimerKind::ProbeWindow, round.window_end);
         self.probe = Some(round);
     }
@@ -201,6 +206,10 @@ impl Swim {
             self.end_probe(&round, ProbeOutcome::Stream, -1, cx);
             return;
         }
+        let ProbeRound {
+            seq_no, asked_at, nacks_expected: expected, nacks_received: received, ..
+        } = round;
+        self.plan_search(Nacks { seq_no, asked_at, expected, received }, cx);
         if round.is_unsent && round.nacks_received == 0 {
             // Nothing shows that the fault is not this node's own.
             cx.timers.clear(TimerKind::ProbeWindow);
@@ -238,6 +247,7 @@ impl Swim {
     ) {
         cx.timers.clear(TimerKind::ProbeWindow);
         self.unanswered_probes = 0;
+        self.reach.on_good_probe(round.indirect);
         self.trace_end(round, outcome, cx);
         self.change_health(delta, cx);
         self.catch_up(cx);
@@ -276,7 +286,7 @@ impl Swim {
                     return None;
                 }
                 cx.note(|| Note::Acked { seq_no });
-                if !self.on_check_ack(seq_no, cx) {
+                if !self.reach.on_ack(seq_no) && !self.on_check_ack(seq_no, cx) {
                     cx.stats.drop(DropReason::UnknownSeqNo);
                 }
                 None
@@ -292,7 +302,10 @@ impl Swim {
             Some(round) if round.seq_no == seq_no => {
                 round.nacks_received = round.nacks_received.saturating_add(1);
             }
-            _ => cx.stats.drop(DropReason::UnknownSeqNo),
+            _ => {
+                self.on_late_nack(seq_no, cx);
+                cx.stats.drop(DropReason::UnknownSeqNo);
+            }
         }
     }
 

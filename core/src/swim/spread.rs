@@ -91,7 +91,9 @@ impl Swim {
 
     pub(crate) fn sees_loss(&self, now: Instant) -> bool {
         let silent = self.table.count(MemberState::Suspect) + self.table.count(MemberState::Dead);
-        now < self.spread.lossy_until || silent >= SILENT_MIN.max(self.table.len() / SILENT_DIVISOR)
+        now < self.spread.lossy_until
+            || self.reach.is_cut_off()
+            || silent >= SILENT_MIN.max(self.table.len() / SILENT_DIVISOR)
     }
 
     pub(crate) fn has_late_round(&self) -> bool {

@@ -72,6 +72,12 @@ impl Suspicion {
         self.deadline
     }
 
+    /// The deadline that it would have with all its confirmations.
+    pub(super) fn earliest(&self) -> Instant {
+        let not_before = self.check.as_ref().map_or(Instant::ZERO, |it| it.not_before);
+        self.start.plus_nanos(self.min).max(not_before)
+    }
+
     /// The shortest timeout in nanoseconds.
     pub(super) fn timeout_min(&self) -> u64 {
         self.min

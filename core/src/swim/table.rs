@@ -295,6 +295,11 @@ impl MemberTable {
         chosen
     }
 
+    /// The member at this place of an order that has all of them. The order changes when the ring wraps.
+    pub(crate) fn at(&self, place: usize) -> Option<NodeId> {
+        (place < self.ring.len()).then(|| self.ring.at(place))
+    }
+
     /// Puts the whole ring in random order and goes on at a random place; used once by a warm start.
     pub(crate) fn enter_ring(&mut self, rng: &mut Rng) {
         self.ring.shuffle(rng);

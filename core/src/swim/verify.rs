@@ -4,6 +4,7 @@
 //! of. So every holder pings the suspect shortly before the deadline, with the suspicion attached, and only an unanswered
 //! ping lets the suspicion expire or a `dead` message count. The ping overlaps the timeout and adds nothing to it.
 
+use crate::config::rule_table::Correction;
 use crate::layer::{Name, Send, SwimCx};
 use crate::note::Note;
 use crate::pool::NodeId;
@@ -132,6 +133,16 @@ impl Swim {
         let Some((suspicion, member)) = self.suspicions.get(&node).zip(self.table.get(node)) else {
             return false;
         };
+        // When a cut is repaired, each side hears that its own members are dead. One lost ping must not decide that.
+        if Correction::TimeToRefute.holds(cx.config.rules())
+            && cx.now.plus_nanos(lead(suspicion, cx)) < suspicion.earliest()
+        {
+            if !suspicion.is_confirmed() {
+                cx.note(|| Note::DeathDeferred { node, from: from.known() });
+                self.hasten_suspicion(node, cx);
+            }
+            return true;
+        }
         let recent = trusted_ping(suspicion, cx.now);
         let answer_by = recent.unwrap_or(cx.now) + cx.config.probe_timeout;
         if answer_by <= cx.now {

@@ -10,6 +10,9 @@ use uwasa_platform::uses_linux_paths;
 
 /// Holds the longest datagram and its headers.
 const DATAGRAM_BUFFER_BYTES: usize = 128 << 10;
+/// Linux charges a datagram to its socket until ARP has found the receiver, or has given up after 3 s. The default buffer holds 256
+/// of them, so a node that searches for reachable members could send nothing more, not even to those that it has found.
+const LINUX_SEND_BYTES: usize = 256 << 10;
 
 /// Lets a listener bind while connections of its predecessor linger. Windows allows that anyway, and `SO_REUSEADDR` would let
 /// two agents listen on one port there.
@@ -49,6 +52,9 @@ pub fn size_buffers(socket: &Socket, mut receive_bytes: usize) {
     // They also send no datagram longer than this buffer, which starts at 9,216 bytes.
     if !uses_linux_paths() {
         let _ = socket.set_send_buffer_size(DATAGRAM_BUFFER_BYTES);
+    } else if socket.send_buffer_size().is_ok_and(|bytes| bytes < 2 * LINUX_SEND_BYTES) {
+        // Linux doubles the size that it is asked for.
+        let _ = socket.set_send_buffer_size(LINUX_SEND_BYTES);
     }
 }
 

@@ -12,6 +12,7 @@ fn each_rule_has_a_scenario_that_fails_without_it() {
     for (scenario, seeds, rule, sets) in [
         ("one-event", "10", "eager_gossip", &[][..]),
         ("one-event", "100", "ring_gossip", &["config.retransmit_mult=2"]),
+        ("cut-off-rack", "3", "ring_gossip", &[]),
         ("one-cut-off", "3", "verify_deaths", &[]),
         ("partition-long", "1", "heal_partitions", &[]),
         ("partition-long", "10", "heal_in_turns", &["nodes=3", "config.legacy_rules=true"]),

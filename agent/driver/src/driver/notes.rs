@@ -50,6 +50,7 @@ impl Driver {
                 Note::NameKept { rival } => self.name_kept(rival),
                 Note::Stranger { addr, former } => self.warn_of_stranger(addr, former),
                 Note::MassFailure { failed, live } => mass_failure::began(failed, live),
+                Note::Searched { pinged, answered } => searched(pinged, answered),
                 Note::MassFailureEnded => mass_failure::ended(),
                 Note::EventsLost { count } => events_lost(count),
                 Note::EventSuperseded { name, ltime } => event_superseded(&name, ltime),
@@ -179,6 +180,15 @@ impl Driver {
         histogram!("serf.queue.Event").record(size(info.event_queue));
         histogram!("serf.queue.Query").record(size(info.query_queue));
     }
+}
+
+fn searched(pinged: usize, answered: usize) {
+    counter!("uwasa.search.pings").increment(pinged as u64);
+    counter!("uwasa.search.answers").increment(answered as u64);
+    tracing::debug!(
+        target: "memberlist",
+        "Searched for reachable members after a failed probe: {answered} of {pinged} answered"
+    );
 }
 
 fn events_lost(count: u64) {

@@ -19,7 +19,7 @@ type Kind = (&'static str, fn(&mut Dice, &Shape, &mut Draft) -> bool);
 
 /// Every kind. Those that end lives come first: the others look who is up. A new kind goes to the end of its group and
 /// takes a stream number of its own.
-const KINDS: [(u64, Kind); 30] = [
+const KINDS: [(u64, Kind); 31] = [
     (0, ("fault crash", crash)),
     (1, ("fault restart", restart)),
     (2, ("fault mass restart", mass_restart)),
@@ -50,6 +50,7 @@ const KINDS: [(u64, Kind); 30] = [
     (38, ("fault clock drift", drift)),
     (39, ("fault clock jump", jump)),
     (50, ("fault random halves", super::repeats::halves)),
+    (51, ("fault small side", small_side)),
 ];
 
 pub(super) fn draw(draws: &Draws, shape: &Shape, draft: &mut Draft) {
@@ -392,6 +393,28 @@ fn split(dice: &mut Dice, shape: &Shape, draft: &mut Draft, one_way: bool) -> bo
         draft.lasting(at, until, [("partition", sides), ("one_way", Value::Boolean(true))]);
     } else {
         draft.lasting(at, until, [("partition", sides)]);
+    }
+    true
+}
+
+/// A few members are cut off together, and one of them sends an event while they search for each other or soon after.
+fn small_side(dice: &mut Dice, shape: &Shape, draft: &mut Draft) -> bool {
+    let (at, until) = window(dice, shape, draft, 5, 60);
+    if until <= at || draft.len() < 6 {
+        return false;
+    }
+    let count = 2 + dice.index(draft.len() / 3 - 1);
+    let small = dice.some(draft.len(), count);
+    let others = Vec::from_iter((0..draft.len()).filter(|it| !small.contains(it)));
+    let sides = [&small, &others].map(|it| nodes(it, draft.len())).to_vec();
+    draft.lasting(at, until, [("partition", sides.into())]);
+    let sent_at = until.min(at + seconds(dice, shape, 1, 8));
+    if draft.is_free(small[0], sent_at, sent_at + SECOND) {
+        let payload = ("payload", sent_at.to_string().into());
+        draft.work(
+            sent_at,
+            [("event", "failover".into()), payload, ("from", name(small[0]).into())],
+        );
     }
     true
 }

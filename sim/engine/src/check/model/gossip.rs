@@ -351,10 +351,11 @@ impl Process {
             |it: &Row| matches!(it.state, Some(MemberState::Suspect | MemberState::Dead));
         Correction::RepeatsUnderLoss.holds(&step.rules)
             && (step.now < self.queues.lossy_until
+                || self.reach.is_cut_off()
                 || self.table.count(is_silent) >= (self.table.len() / 32).max(8))
     }
 
-    fn hears_gossip(&self, row: &Row, step: &Step<'_>) -> bool {
+    pub(super) fn hears_gossip(&self, row: &Row, step: &Step<'_>) -> bool {
         let is_recent = step.now - row.changed_at <= duration_nanos(step.config.gossip_to_the_dead);
         row.profile.node != self.me
             && (row.is_live() || row.state == Some(MemberState::Dead) && is_recent)
@@ -405,6 +406,7 @@ impl Process {
         }
         self.queues.update_limits();
         self.check_round(packets, has_news, step)?;
+        self.check_reachable_targets(packets, step)?;
         self.queues.limits = after.map(|it| [it; 2]);
         self.queues.update_limits();
         // A probe in the same instant may have emptied the queue before the round.
@@ -435,6 +437,9 @@ impl Process {
 
     /// The members that a round is sure to reach. One target may be a neighbor in the ring, which leaves a smaller random choice.
     fn sure_targets(&self, step: &Step<'_>) -> usize {
+        if let Some(reachable) = self.reachable_targets(step) {
+            return reachable;
+        }
         let (fanout, eligible) =
             (step.config.gossip_nodes as usize, self.table.count(|it| self.hears_gossip(it, step)));
         let sure = self.table.sure_choice(fanout, eligible);

@@ -32,6 +32,7 @@ mod pipeline;
 mod probe;
 mod process;
 mod queries;
+mod reach;
 mod requests;
 mod retries;
 mod snapshot;

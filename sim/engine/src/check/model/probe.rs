@@ -27,6 +27,7 @@ struct Probe {
     seq_no: u32,
     /// `None`: the relays have been asked.
     widens_at: Option<Nanos>,
+    asked_at: Nanos,
     ends_at: Nanos,
     nacks_wanted: i64,
     nacks: i64,
@@ -81,14 +82,9 @@ impl Probes {
         Ok(())
     }
 
-    /// A refused ping ends without a verdict unless some member has answered.
-    pub(super) fn drop_unsent(&mut self, step: &Step<'_>) {
-        let is_void = |it: &mut Probe| {
-            it.is_unsent && it.nacks == 0 && !it.has_tcp_ack && it.ends_at <= step.now
-        };
-        if step.is_timeout && self.running.take_if(is_void).is_some() {
-            self.free_at = self.free_at.max(step.now);
-        }
+    /// Whether a probe has started at this time or later.
+    pub(super) fn has_started(&self, since: Nanos) -> bool {
+        self.starts[2].is_some_and(|at| at >= since)
     }
 
     /// An ack explains one report of its transport. That of a path test must be reported, for the member that was tested.
@@ -171,7 +167,7 @@ impl Process {
     pub(super) fn start_probe(&mut self, id: NodeId, seq_no: u32, step: &mut Step<'_>) -> Verdict {
         let (config, now, name) = (step.config, step.now, step.name(id));
         let interval = duration_nanos(config.probe_interval);
-        self.probes.drop_unsent(step);
+        self.drop_unsent(step)?;
         ensure!(self.probes.running.is_none(), "probes {name} while another probe runs");
         ensure!(self.probes.starts[0].is_none_or(|at| now - at >= interval), "probes too often");
         let Some(row) = self.table.get(id).filter(|it| it.is_live() && id != self.me) else {
@@ -186,6 +182,7 @@ impl Process {
             incarnation: row.incarnation,
             seq_no,
             widens_at: Some(now + duration_nanos(config.probe_timeout) * period),
+            asked_at: now,
             ends_at: now + interval * scale,
             nacks_wanted: 0,
             nacks: 0,
@@ -264,18 +261,45 @@ impl Process {
                 || step.outputs.dials.contains(&target),
             "does not ping {name} over TCP"
         );
-        self.probes.running = Some(Probe { widens_at: None, ..probe });
+        self.probes.running = Some(Probe { widens_at: None, asked_at: step.now, ..probe });
+        Ok(())
+    }
+
+    /// A refused ping ends without a verdict unless some member has answered.
+    pub(super) fn drop_unsent(&mut self, step: &mut Step<'_>) -> Verdict {
+        let is_void = |it: &mut Probe| {
+            step.is_timeout
+                && it.is_unsent
+                && it.nacks == 0
+                && !it.has_tcp_ack
+                && it.ends_at <= step.now
+        };
+        let Some(probe) = self.probes.running.take_if(is_void) else { return Ok(()) };
+        self.end_window(&probe, step)
+    }
+
+    /// The window of a probe has ended without an ack in a datagram.
+    fn end_window(&mut self, probe: &Probe, step: &mut Step<'_>) -> Verdict {
+        self.probes.free_at = self.probes.free_at.max(step.now);
+        // After a pause, timers fire in the order in which they were due.
+        self.advance_search(probe.ends_at, step)?;
+        if probe.has_tcp_ack {
+            self.reach.on_good_probe(true, step.now);
+        } else {
+            let nacks = [probe.nacks_wanted, probe.nacks];
+            self.plan_search(probe.seq_no, probe.asked_at, nacks, step);
+        }
         Ok(())
     }
 
     pub(super) fn judge_probe(&mut self, step: &mut Step<'_>) -> Verdict {
-        self.probes.drop_unsent(step);
+        self.drop_unsent(step)?;
         let Some(probe) =
             self.probes.running.take_if(|it| it.widens_at.is_none() && it.ends_at <= step.now)
         else {
             return Err(Stop::broken("ends a probe before its window".into()));
         };
-        self.probes.free_at = self.probes.free_at.max(step.now);
+        self.end_window(&probe, step)?;
         let change = if probe.has_tcp_ack {
             self.mass_failure.unanswered = 0;
             -1
@@ -382,6 +406,7 @@ impl Process {
                 self.queues.note_loss(step);
             }
             self.mass_failure.unanswered = 0;
+            self.reach.on_good_probe(probe.widens_at.is_none(), step.now);
             self.probes.change_health(-1, step.config);
             self.probes.free_at = self.probes.free_at.max(step.now);
             // The probe of a missed tick starts before the rest of the datagram is read.
@@ -398,6 +423,7 @@ impl Process {
                 "does not forward an ack to {requester}"
             );
         } else {
+            self.reach.on_ack(seq_no);
             self.on_suspect_ack(seq_no, step);
         }
         Ok(())
@@ -406,6 +432,7 @@ impl Process {
     pub(super) fn on_nack(&mut self, seq_no: u32) -> Verdict {
         self.mass_failure.unanswered = 0;
         self.probes.running.iter_mut().for_each(|it| it.nacks += i64::from(it.seq_no == seq_no));
+        self.reach.on_late_nack(seq_no);
         Ok(())
     }
 

@@ -27,6 +27,7 @@ use super::nonces::Nonces;
 use super::pipeline::Pipeline;
 use super::probe::Probes;
 use super::queries::{INTERNAL, Queries};
+use super::reach::Reach;
 use super::requests::Requests;
 use super::retries::Retries;
 use super::snapshot::{Journal, Restart, Saved};
@@ -54,6 +55,7 @@ pub(super) struct Process {
     nonces: Nonces,
     pub(super) table: Table,
     pub(super) probes: Probes,
+    pub(super) reach: Reach,
     pub(super) coordinates: Coordinates,
     pub(super) members: Members,
     pub(super) queues: Queues,
@@ -125,6 +127,7 @@ impl Process {
             nonces: Nonces::default(),
             table: Table::of(node, world.pool, now),
             probes: Probes::default(),
+            reach: Reach::default(),
             coordinates: Coordinates::default(),
             members: Members::new(if is_warm { node.info().member_time } else { next[0] }),
             queues: Queues::default(),
@@ -181,7 +184,8 @@ impl Process {
             self.follow(index, step)?;
             self.report_changes(step)?;
         }
-        self.probes.drop_unsent(step);
+        self.drop_unsent(step)?;
+        self.advance_search(step.now + 1, step)?;
         self.end_forced_leaves(step);
         self.allow_internal_replies(step)?;
         self.check_transmissions(step)?;
@@ -408,6 +412,7 @@ impl Process {
         self.stream_duties(&mut duty, step);
         self.restart_duties(&mut duty, step);
         self.contest.iter().for_each(|it| it.duties(&mut duty));
+        self.reach.duties(&mut duty);
         self.queues.duties(&mut duty);
         self.events.duties(&mut duty);
         self.queries.duties(&mut duty);

@@ -256,6 +256,20 @@ impl<'a> Step<'a> {
         }
     }
 
+    /// Whether the probe with this sequence number is still to be followed in this call.
+    pub(super) fn starts_probe(&self, ping: u32) -> bool {
+        self.has(&|it| matches!(it, Effect::Trace(Trace::ProbeStarted { seq_no, .. }) if *seq_no == ping))
+    }
+
+    pub(super) fn has_any_probe(&self) -> bool {
+        self.has(&|it| matches!(it, Effect::Trace(Trace::ProbeStarted { .. })))
+    }
+
+    /// Whether a change of this member's record is still to be followed in this call.
+    pub(super) fn changes(&self, id: NodeId) -> bool {
+        self.has(&|it| matches!(it, Effect::Trace(Trace::Edge { subject, .. } | Trace::Record { subject, .. }) if *subject == id))
+    }
+
     pub(super) fn has(&self, is_it: &dyn Fn(&Effect) -> bool) -> bool {
         self.outputs.effects.iter().flatten().any(is_it)
     }

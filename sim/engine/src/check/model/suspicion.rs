@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use uwasa_core::internal::Correction;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{MILLISECOND, duration_nanos};
 use uwasa_sim_base::nanos_text;
@@ -143,6 +144,12 @@ impl Process {
 
     /// A `dead` message has come. Returns whether it must wait for a ping.
     pub(super) fn defers_death(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict<bool> {
+        let is_young = |it: &mut Suspicion| {
+            step.now + it.lead(step) < (it.began_at + it.shortest).max(it.not_before)
+        };
+        if Correction::TimeToRefute.holds(&step.rules) && self.suspicion(id).is_some_and(is_young) {
+            return self.hasten_suspicion(id, step).map(|()| true);
+        }
         let recent = self.suspicion(id).and_then(|it| it.recent_ping(step.now));
         let answer_by = recent.unwrap_or(step.now) + duration_nanos(step.config.probe_timeout);
         if recent.is_none() {
@@ -165,11 +172,14 @@ impl Process {
         Ok(())
     }
 
-    /// A datagram that a timer has caused: a ping that belongs to no probe verifies a suspicion.
+    /// A datagram that a timer has caused: a ping that belongs to no probe verifies a suspicion, or is part of a search.
     pub(super) fn follow_datagram(&mut self, index: usize, step: &mut Step<'_>) -> Verdict {
         let datagram = &step.outputs.datagrams[index];
         let pinged = match Message::read(&datagram.messages[0]) {
             _ if datagram.explained > 0 => return Ok(()),
+            Some(Message::Ping(_)) if datagram.messages.len() == 1 => {
+                return self.advance_search(step.now + 1, step);
+            }
             Some(Message::Ping(it)) => step.pool.find(it.node),
             Some(Message::Response(_) | Message::Relay(..)) => return Ok(()),
             _ => return self.check_gossip_target(datagram.to, step),
