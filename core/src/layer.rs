@@ -136,7 +136,8 @@ pub(crate) enum Send {
         seq_no: u32,
         incarnation: u32,
     },
-    /// A ping to somebody else of the own name. It carries no news: those about the own name would start a quarrel.
+    /// A ping that carries no broadcasts. Those about the own name would start a quarrel with another holder of that name, and
+    /// those on the pings of a search would mostly be lost.
     Look {
         target: ProfileId,
         seq_no: u32,

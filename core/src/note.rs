@@ -167,6 +167,8 @@ pub enum Note {
         /// The member that had this address.
         former: Option<NodeId>,
     },
+    /// This input sends pings of a search for reachable members. Most of them are expected to fail.
+    Searching,
     /// A search for reachable members has ended. It began because a probe had failed and most of its relays were silent too.
     Searched {
         /// The pings that it has sent.

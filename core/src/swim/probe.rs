@@ -282,11 +282,11 @@ impl Swim {
             }
             other => {
                 self.probe = other;
-                if self.on_relayed_ack(seq_no, cx) {
+                if self.on_relayed_ack(seq_no, cx) || self.reach.on_ack(seq_no) {
                     return None;
                 }
                 cx.note(|| Note::Acked { seq_no });
-                if !self.reach.on_ack(seq_no) && !self.on_check_ack(seq_no, cx) {
+                if !self.on_check_ack(seq_no, cx) {
                     cx.stats.drop(DropReason::UnknownSeqNo);
                 }
                 None

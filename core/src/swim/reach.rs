@@ -20,25 +20,25 @@ const BATCHES_PER_ROUND: u64 = 5;
 /// The next search waits until the last one has averaged this many pings per gossip interval: 10 a second in a LAN.
 const MEAN_PINGS_PER_ROUND: u64 = 2;
 const PINGS_MAX: usize = 1_024;
-/// A search stops pinging at this many answers. Fewer would leave members that nobody gossips to.
+/// A search stops pinging at this many answers. With fewer, some member of a large side would be found by nobody.
 const ANSWERS_WANTED: usize = 10;
-/// If this many of the last eight probes were answered only on a detour, packets get lost, and so do nacks.
-const DETOURS_UNDER_LOSS: u32 = 2;
+/// If this many of the last eight probes were answered only through a relay or TCP, packets get lost, and so do nacks.
+const INDIRECT_ACKS_UNDER_LOSS: u32 = 2;
 /// This many answered probes in a row show that the cut is over.
 const GOOD_PROBES: u8 = 3;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Reach {
-    /// The members that have answered a search. The node gossips to them while it is cut off, and has none otherwise.
+    /// The members that have answered a search. The list is emptied when the cut is over.
     reachable: Vec<NodeId>,
     /// The position in `reachable` of the last gossip target.
     turn: usize,
     /// The probes that were answered since the last one that failed.
     good_probes: u8,
     /// A bit for each of the last eight probes, which is set if only a relay or TCP brought its ack.
-    detours: u8,
+    indirect_acks: u8,
     /// No search begins before this time.
-    paid_at: Instant,
+    next_search_at: Instant,
     search: Option<Box<Search>>,
 }
 
@@ -116,11 +116,11 @@ impl Reach {
         held.extend(self.search.iter().flat_map(|it| &it.pings).map(|it| it.1));
     }
 
-    pub(super) fn on_good_probe(&mut self, is_detour: bool) {
-        self.detours = self.detours << 1 | u8::from(is_detour);
+    pub(super) fn on_good_probe(&mut self, is_indirect: bool) {
+        self.indirect_acks = self.indirect_acks << 1 | u8::from(is_indirect);
         self.good_probes = self.good_probes.saturating_add(1);
         if self.good_probes == GOOD_PROBES {
-            (self.reachable, self.paid_at) = (Vec::new(), Instant::ZERO);
+            (self.reachable, self.next_search_at) = (Vec::new(), Instant::ZERO);
         }
     }
 
@@ -141,8 +141,8 @@ impl Reach {
 impl Swim {
     /// A probe has failed. If most of its relays stay silent too, the fault is probably not the target's.
     pub(super) fn plan_search(&mut self, nacks: Nacks, cx: &mut SwimCx<'_>) {
-        let is_lossy = self.reach.detours.count_ones() >= DETOURS_UNDER_LOSS;
-        (self.reach.good_probes, self.reach.detours) = (0, self.reach.detours << 1);
+        let is_lossy = self.reach.indirect_acks.count_ones() >= INDIRECT_ACKS_UNDER_LOSS;
+        (self.reach.good_probes, self.reach.indirect_acks) = (0, self.reach.indirect_acks << 1);
         // The number of nacks that show that this node is not cut off.
         let enough = if is_lossy { nacks.expected.min(1) } else { nacks.expected.div_ceil(2) };
         let count = enough.saturating_sub(nacks.received);
@@ -150,7 +150,7 @@ impl Swim {
         // In a smaller cluster, each round goes to all members.
         let is_useful =
             fanout > 0 && self.table.len() > fanout + 1 && !cx.config.gossip_interval.is_zero();
-        let is_free = self.reach.search.is_none() && self.reach.paid_at <= cx.now;
+        let is_free = self.reach.search.is_none() && self.reach.next_search_at <= cx.now;
         if count == 0 || !is_useful || !is_free || !Correction::Search.holds(cx.config.rules()) {
             return;
         }
@@ -189,7 +189,7 @@ impl Swim {
         let interval = duration_nanos(cx.config.gossip_interval);
         let sent = self.ping_next(&mut search, &mut walk, cx);
         let cost = interval.saturating_mul(sent as u64) / MEAN_PINGS_PER_ROUND;
-        self.reach.paid_at = self.reach.paid_at.max(cx.now).plus_nanos(cost);
+        self.reach.next_search_at = self.reach.next_search_at.max(cx.now).plus_nanos(cost);
         (search.stage, search.due) = if sent == BATCH {
             (Stage::Pings(walk), cx.now.plus_nanos(interval.div_ceil(BATCHES_PER_ROUND)))
         } else {
@@ -214,8 +214,10 @@ impl Swim {
         for &(id, target) in &targets {
             let seq_no = self.next_seq_no();
             search.pings.push((seq_no, id));
-            // Without broadcasts: most of these pings are lost, and each would count as a transmission.
             cx.send(Send::Look { target, seq_no });
+        }
+        if !targets.is_empty() {
+            cx.note(|| Note::Searching);
         }
         targets.len()
     }
@@ -227,8 +229,8 @@ impl Swim {
         cx.note(|| Note::Searched { pinged, answered });
     }
 
-    /// The reachable members that this gossip round includes, in turn. They take two of three places; the others are left to the
-    /// usual choice, by which news crosses a cut that has just been repaired.
+    /// The reachable members that this gossip round includes, in turn. They take two thirds of its places, rounded. The others
+    /// are left to the usual choice, by which news crosses a cut that has just been repaired.
     pub(super) fn next_reachable(
         &mut self,
         except: Option<NodeId>,

@@ -137,10 +137,8 @@ impl Swim {
         if Correction::TimeToRefute.holds(cx.config.rules())
             && cx.now.plus_nanos(lead(suspicion, cx)) < suspicion.earliest()
         {
-            if !suspicion.is_confirmed() {
-                cx.note(|| Note::DeathDeferred { node, from: from.known() });
-                self.hasten_suspicion(node, cx);
-            }
+            cx.note(|| Note::DeathDeferred { node, from: from.known() });
+            self.hasten_suspicion(node, cx);
             return true;
         }
         let recent = trusted_ping(suspicion, cx.now);

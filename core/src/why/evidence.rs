@@ -308,6 +308,8 @@ impl Evidence {
         // Attempts to reach an absent member go on for days, and must not displace the verdict.
         let repeats = |what: &What| {
             matches!(what, What::StreamPinged(_) | What::Probe(_) | What::Unsent | What::Heard)
+                // Gossip brings the same `dead` message many times.
+                || matches!(what, What::Deferred { .. })
         };
         let mut recent =
             entries.iter_mut().rev().take_while(|it| repeats(&it.what) && it.view == view);

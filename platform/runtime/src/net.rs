@@ -53,7 +53,7 @@ pub fn size_buffers(socket: &Socket, mut receive_bytes: usize) {
     if !uses_linux_paths() {
         let _ = socket.set_send_buffer_size(DATAGRAM_BUFFER_BYTES);
     } else if socket.send_buffer_size().is_ok_and(|bytes| bytes < 2 * LINUX_SEND_BYTES) {
-        // Linux doubles the size that it is asked for.
+        // Linux lowers the size to `net.core.wmem_max` and then doubles it. With the usual limit, that still holds 512 datagrams.
         let _ = socket.set_send_buffer_size(LINUX_SEND_BYTES);
     }
 }

@@ -55,6 +55,8 @@ pub(super) struct Narrator {
     pub(super) peer_errors: PeerErrors,
     /// The next datagram is a ping of the own probe.
     pinging: bool,
+    /// The last input sends pings of a search. A node without a route would log an error for each.
+    pub(super) is_searching: bool,
     /// What was counted of the node's drops, in the order of [`DropReason::ALL`], and the sum.
     counted: [u64; DropReason::COUNT],
     counted_total: u64,
@@ -90,6 +92,7 @@ impl Narrator {
             remembered,
             peer_errors: PeerErrors::new(),
             pinging: false,
+            is_searching: false,
             counted: [0; DropReason::COUNT],
             counted_total: 0,
             full_told: None,
@@ -106,7 +109,7 @@ impl Narrator {
     pub(super) fn send_failed(&mut self, to: SocketAddr, error: &io::Error) -> bool {
         counter!("memberlist.udp.dropped").increment(1);
         let ping = std::mem::take(&mut self.pinging);
-        if error.kind() == io::ErrorKind::WouldBlock {
+        if error.kind() == io::ErrorKind::WouldBlock || self.is_searching && !ping {
             return false;
         }
         if !self.peer_errors.may_log(Level::ERROR) {

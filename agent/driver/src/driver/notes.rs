@@ -27,6 +27,7 @@ impl Driver {
     /// streams are forgotten.
     pub(super) fn tell_notes(&mut self, from: Option<SocketAddr>) {
         let mut told = false;
+        self.narrator.is_searching = false;
         while let Some(note) = self.out.take_note() {
             match note {
                 Note::Heard { kind, name, bytes } => {
@@ -50,6 +51,7 @@ impl Driver {
                 Note::NameKept { rival } => self.name_kept(rival),
                 Note::Stranger { addr, former } => self.warn_of_stranger(addr, former),
                 Note::MassFailure { failed, live } => mass_failure::began(failed, live),
+                Note::Searching => self.narrator.is_searching = true,
                 Note::Searched { pinged, answered } => searched(pinged, answered),
                 Note::MassFailureEnded => mass_failure::ended(),
                 Note::EventsLost { count } => events_lost(count),

@@ -138,7 +138,11 @@ impl Context {
                 let written = self.listeners.get(&(row.node.clone(), row.service.id.clone()));
                 Row::Service(shape.listening(written.and_then(if_set)))
             }
-            Found::Check(row, service) => Row::Check(self.check(store, row, service.as_ref())),
+            Found::Check(row, service) => {
+                // The outcome of a log entry is the same in every release, also beside an instance without an id.
+                let service = service.as_ref().filter(|_| !row.check.service_id.is_empty());
+                Row::Check(self.check(store, row, service))
+            }
         }
     }
 

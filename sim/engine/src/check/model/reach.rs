@@ -34,8 +34,8 @@ pub(super) struct Reach {
     changed_at: Nanos,
     good_probes: u32,
     /// For each of the last eight probes, oldest first: whether only a relay or TCP brought its ack.
-    detours: [bool; 8],
-    paid_at: Nanos,
+    indirect_acks: [bool; 8],
+    next_search_at: Nanos,
     search: Option<Search>,
 }
 
@@ -51,17 +51,17 @@ impl Reach {
         self.reachable = members;
     }
 
-    fn count_probe(&mut self, is_detour: bool) {
-        self.detours.rotate_left(1);
-        self.detours[7] = is_detour;
+    fn count_probe(&mut self, is_indirect: bool) {
+        self.indirect_acks.rotate_left(1);
+        self.indirect_acks[7] = is_indirect;
     }
 
-    pub(super) fn on_good_probe(&mut self, is_detour: bool, now: Nanos) {
-        self.count_probe(is_detour);
+    pub(super) fn on_good_probe(&mut self, is_indirect: bool, now: Nanos) {
+        self.count_probe(is_indirect);
         self.good_probes += 1;
         if self.good_probes == GOOD_PROBES {
             self.keep(Vec::new(), now);
-            self.paid_at = 0;
+            self.next_search_at = 0;
         }
     }
 
@@ -100,7 +100,7 @@ impl Process {
         step: &Step<'_>,
     ) {
         let (config, reach) = (step.config, &mut self.reach);
-        let is_lossy = reach.detours.iter().filter(|it| **it).count() >= 2;
+        let is_lossy = reach.indirect_acks.iter().filter(|it| **it).count() >= 2;
         let enough = if is_lossy { wanted.min(1) } else { (wanted + 1) / 2 };
         reach.good_probes = 0;
         reach.count_probe(false);
@@ -111,7 +111,7 @@ impl Process {
             && gossips
             && self.table.len() > fanout + 1
             && reach.search.is_none()
-            && reach.paid_at <= step.now
+            && reach.next_search_at <= step.now
         {
             reach.search = Some(Search {
                 due: step.now.max(asked_at + duration_nanos(config.probe_timeout) * 5 / 4),
@@ -146,7 +146,8 @@ impl Process {
             self.check_exhausted(&search, sent, step)?;
         }
         let interval = duration_nanos(step.config.gossip_interval);
-        self.reach.paid_at = self.reach.paid_at.max(step.now) + interval * sent as u64 / 2;
+        self.reach.next_search_at =
+            self.reach.next_search_at.max(step.now) + interval * sent as u64 / 2;
         search.has_sent_all = sent < BATCH;
         search.due = step.now
             + if sent < BATCH {

@@ -7,7 +7,7 @@ use serde::Serialize;
 use uwasa_sim_base::NodeIndex;
 use uwasa_sim_scenario::Datacenter;
 
-use super::record::{MemberId, Record};
+use super::record::{MemberId, Record, Sent};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -56,8 +56,12 @@ pub(super) fn differences(
             let is_wanted = scenario.script.replaying.contains(&id.0);
             // After a join of its own cluster, Serf's agent refuses all earlier Lamport times, and so loses events of that cluster.
             // A later push/pull does not say in which cluster an event was sent, so a member that loses none also runs this one.
-            let is_unskipped = !run.is_joining
-                && serf.sent.get(payload).is_some_and(|it| it.ltime < under_serf.rejoined_at);
+            let is_below_floor = |sent: &Sent| {
+                let mut rejoins = under_serf.rejoins.iter();
+                rejoins.any(|(floor, own)| sent.ltime < *floor && own.is_disjoint(&sent.cluster))
+            };
+            let is_unskipped =
+                !run.is_joining && serf.sent.get(payload).is_some_and(is_below_floor);
             let is_allowed = is_due || is_saved || is_wanted || is_unskipped;
             if !under_serf.ran.contains_key(payload) && !is_allowed {
                 add(

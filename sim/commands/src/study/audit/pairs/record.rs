@@ -39,8 +39,8 @@ pub(super) struct Member {
     pub(super) skipped_before_restart: u64,
     /// The join that is under way has reached a member of its own cluster.
     joins_own_cluster: bool,
-    /// The event clock after its last join of its own cluster without replay.
-    pub(super) rejoined_at: u64,
+    /// For each join of its own cluster without replay: the event clock after it, and the members of that cluster.
+    pub(super) rejoins: Vec<(u64, BTreeSet<MemberId>)>,
 }
 
 #[derive(Debug)]
@@ -192,10 +192,11 @@ impl Observer for &mut Record {
             Fact::Done { op, .. } if self.joins.contains(&(node, op)) => {
                 self.joins.remove(&(node, op));
                 let state = world.nodes[node as usize].as_ref();
+                let cluster = self.cluster_of(self.current[&node]);
                 let it = self.member(node);
                 it.joined_at = state.map_or(0, |it| it.info().event_time);
                 if std::mem::take(&mut it.joins_own_cluster) {
-                    it.rejoined_at = it.joined_at;
+                    it.rejoins.push((it.joined_at, cluster));
                 }
             }
             Fact::Asked { command: Command::UserEvent { name, payload, coalesce }, .. } => {
