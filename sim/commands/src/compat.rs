@@ -32,9 +32,10 @@ impl Store {
     pub fn finish(self, lines: &Lines) -> Result<Finished, SweepError> {
         let mut rows = Vec::new();
         let lines = lines.iter().map(|(unit, line)| Ok((*unit, line.clone())));
-        let table = self.complete(lines, |Line { unit, point, seed, run }| {
-            rows.push(Row { unit, point, seed, figures: Figures::from_row(run.root) });
-        })?;
+        let table =
+            self.complete(lines, &Drawing::default(), |Line { unit, point, seed, run }| {
+                rows.push(Row { unit, point, seed, figures: Figures::from_row(run.root) });
+            })?;
         Ok(Finished { table, rows })
     }
 }
@@ -143,6 +144,7 @@ impl Figures {
             verdicts: it.verdicts,
             invariants: it.invariants,
             events: it.events,
+            queries: Vec::new(),
             departures: it.departures,
             values: Values(REQUIRED.map(|it| (it, json[it.json_key()].as_f64())).into()),
             cluster_size: None,

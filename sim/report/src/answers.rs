@@ -3,17 +3,19 @@
 use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
-use uwasa_sim_base::{count, counted, grouped, reached, seconds, trimmed};
+use uwasa_sim_base::{counted, grouped, reached, seconds, trimmed};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, SPLIT_DETECTED, SPLIT_MERGED,
-    SPLIT_MOSTLY_DETECTED, Unit,
+    BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, Unit, is_repaired,
 };
-use uwasa_sim_engine::results::metrics::{Departure, QuerySpread, Replies, SeedResult};
+use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
 use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_scenario::{Datacenter, ExpectKind, FaultKind, Nanos, Start, named};
 
+use super::events::sendings;
 use super::missing::{self, Returns, unlisted};
+use super::split_checks::splits;
 use super::tables::figure;
 use super::{accused, writes};
 
@@ -145,26 +147,18 @@ fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
             let noticed = noticed.then(|| departures(pool).into_iter().next()).flatten();
             [away(pool), false_positives(pool)].into_iter().chain(recovery).chain(noticed).collect()
         }
+        // The split checks say who was declared failed, and a cluster that stays split cannot converge.
+        Topic::Trouble if !splits(pool).is_empty() => {
+            let stays =
+                splits(pool).iter().any(|it| it.has_sides && !is_repaired(it, pool.scenario));
+            recovery.filter(|_| !stays).into_iter().collect()
+        }
         Topic::Trouble => {
-            let split = [
-                (SPLIT_DETECTED, "until no node listed one beyond the partition as alive"),
-                (SPLIT_MERGED, "from the healing until the sides had merged"),
-            ];
-            let mut split = split.map(|(metric, label)| of_metric(pool, metric, label));
-            let most = SPLIT_MOSTLY_DETECTED.over(&pool.values);
-            if let Some(it) =
-                split[0].as_mut().filter(|_| most != SPLIT_DETECTED.over(&pool.values))
-            {
-                it.note += &format!(" For 99 % of the pairs: {}.", most.median(2, " s", ""));
-            }
             let called = pool
                 .shown_membership()
                 .map(|(seed, it)| accused::answer(pool.scenario, seed, &it.accused));
-            let recovery =
-                recovery.filter(|_| pool.quantiles(SPLIT_MERGED) != pool.quantiles(RECOVERY));
             called
                 .into_iter()
-                .chain(split.into_iter().flatten())
                 // Only the first few are shown.
                 .chain(pool.false_positives().map(|_| false_positives(pool)))
                 .chain(recovery)
@@ -208,18 +202,23 @@ fn events(pool: &PoolSummary<'_>) -> Vec<Answer> {
         Some(only) if names.len() == 1 => (format!("the event “{}”", named(only)), "events"),
         _ => ("an event".to_owned(), "events"),
     };
-    let after = |results: &[SeedResult], permille, label| {
-        let sent = results.iter().flat_map(|result| &result.events);
-        let times = sent.map(|it| reached(&it.delays, it.audience, permille).map(seconds));
-        timed(&Quantiles::of(times), label, things)
+    let sendings = sendings(pool);
+    let limit =
+        if sendings.iter().any(|it| it.is_held_back) { ", as far as the cut allowed" } else { "" };
+    let after = |permille, who: &str| {
+        let times = Quantiles::of(sendings.iter().map(|it| it.time(permille).map(seconds)));
+        timed(&times, format!("until {who} received {event}{limit}"), things)
     };
-    let second = if pool.under_serf.is_empty() {
-        after(&pool.results, 950, format!("until 95 % of the nodes received {event}"))
+    // The runs under Serf's rules do not tell which events a cut holds back.
+    let second = if pool.under_serf.is_empty() || !limit.is_empty() {
+        after(950, "95 % of the nodes")
     } else {
-        after(&pool.under_serf, 1_000, "until every node received it under Serf's rules".into())
+        let sent = pool.under_serf.iter().flat_map(|result| &result.events);
+        let times =
+            Quantiles::of(sent.map(|it| reached(&it.delays, it.audience, 1_000).map(seconds)));
+        timed(&times, "until every node received it under Serf's rules".into(), things)
     };
-    let mut answers =
-        vec![after(&pool.results, 1_000, format!("until every node received {event}")), second];
+    let mut answers = vec![after(1_000, "every node"), second];
     answers.dedup_by(|one, other| one.value == other.value);
     answers
 }
@@ -248,29 +247,18 @@ fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
     ]
 }
 
+/// The responses to each name first, and then the acks.
 fn queries(pool: &PoolSummary<'_>) -> Vec<Answer> {
-    let asked = || pool.results.iter().flat_map(|it| &it.queries).filter(|it| !it.refused);
-    let share = |pick: fn(&QuerySpread) -> Option<&Replies>| {
-        let came = asked().filter_map(pick).filter(|it| it.audience > 0);
-        Quantiles::of(came.map(|it| Some(100.0 * count(it.delays.len()) / f64::from(it.audience))))
-    };
-    let mut answers = Vec::new();
-    for (it, what) in [
-        (share(|it| it.responses.as_ref()), "response to a query arrived"),
-        (share(|it| it.acks.as_ref()), "ack of a query arrived"),
-    ] {
-        if it.seeds > 0 {
-            let (value, _) = spread(&it, 0, " %", "queries");
-            let least = it.min.map_or_else(String::new, |least| trimmed(least, 1));
-            let note = format!("Median of {} queries; at least {least} %.", it.seeds);
-            answers.push(Answer {
-                value,
-                label: format!("of the queried nodes whose {what}"),
-                note,
-            });
-        }
-    }
-    answers
+    let names = query_names(&pool.results);
+    let responses = names.iter().map(|it| (it, it.responses, "response to"));
+    let all = responses.chain(names.iter().map(|it| (it, it.acks, "ack of")));
+    all.filter_map(|(it, share, what)| {
+        let value = format!("{} %", trimmed(share.percent()?, 1));
+        let label = format!("of the queried nodes whose {what} “{}” arrived", named(it.name));
+        let [came, owed, sent] = [share.came, share.owed, it.sent].map(|it| grouped(it as u64));
+        Some(Answer { value, label, note: format!("{came} of {owed}; {sent} sent.") })
+    })
+    .collect()
 }
 
 fn quiet(pool: &PoolSummary<'_>) -> Vec<Answer> {

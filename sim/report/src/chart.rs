@@ -7,7 +7,7 @@ use uwasa_sim_base::count;
 
 use super::axis::Axis;
 use super::canvas::{Align, Brush, Color, DrawError, Paint};
-pub use heat::Heat;
+pub use heat::{Heat, Shade};
 pub(super) use lanes::{Area, Bar, Fill, Lane, Lanes};
 
 /// Okabe and Ito's colours, which stay apart for colour-blind eyes.

@@ -3,35 +3,82 @@
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{grouped, reached, seconds};
 use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::metrics::EventSpread;
 use uwasa_sim_engine::results::statistic::Statistic;
+use uwasa_sim_scenario::Nanos;
 
-/// The time until each event had reached all live nodes. Names with lost events come first, then the order is that of sending.
-pub(super) fn by_name<'a>(pool: &'a PoolSummary<'_>) -> Vec<(&'a str, Statistic)> {
-    // A map would add more code to this unoptimized crate.
-    let mut events = Vec::new();
-    for result in &pool.results {
-        for it in &result.events {
-            events.push((events.len(), it));
-        }
-    }
-    events.order_by_key(|it| (it.1.name.as_str(), it.0));
-    let mut all = Vec::new();
-    for same in events.chunk_by(|one, other| one.1.name == other.1.name) {
-        let times = &mut same
-            .iter()
-            .map(|(_, it)| reached(&it.delays, it.audience, 1_000).map(seconds).into());
-        all.push((same[0].0, same[0].1.name.as_str(), Statistic::of(times)));
-    }
-    all.order_by_key(|it| (it.2.quantiles().never == 0, it.0));
-    let mut named = Vec::new();
-    for (_, name, times) in all {
-        named.push((name, times));
-    }
-    named
+/// One event of one seed.
+pub(super) struct Sending<'a> {
+    pub(super) event: &'a EventSpread,
+    /// At the end of the run, only a cut kept it from the nodes that lacked it.
+    pub(super) is_held_back: bool,
 }
 
-pub(super) fn in_words(times: &Statistic) -> String {
-    let [sent, lost] =
-        [times.quantiles().seeds, times.quantiles().never].map(|it| grouped(it as u64));
-    format!("{sent} sent, {lost} lost; until all live nodes had it: {}", times.range(3, " s"))
+impl Sending<'_> {
+    /// Until it had reached this share of the live nodes. Those from which a cut holds it back do not count.
+    pub(super) fn time(&self, permille: u32) -> Option<Nanos> {
+        let EventSpread { delays, audience, .. } = self.event;
+        let this_side = u32::try_from(delays.len()).ok().filter(|_| self.is_held_back);
+        reached(delays, this_side.unwrap_or(*audience), permille)
+    }
+}
+
+/// Seed by seed, in order of sending.
+pub(super) fn sendings<'a>(pool: &'a PoolSummary<'_>) -> Vec<Sending<'a>> {
+    let mut all = Vec::new();
+    for (result, membership) in pool.results.iter().zip(&pool.memberships) {
+        for (index, event) in result.events.iter().enumerate() {
+            all.push(Sending {
+                event,
+                is_held_back: membership.held_back.get(index) == Some(&true),
+            });
+        }
+    }
+    all
+}
+
+/// The events of one name.
+pub(super) struct Named<'a> {
+    pub(super) name: &'a str,
+    /// Of those that no cut holds back: the time until all live nodes had them.
+    times: Statistic,
+    /// Of the others: the time until they had come as far as they could.
+    held_back: Statistic,
+}
+
+impl Named<'_> {
+    pub(super) const fn lost(&self) -> usize {
+        self.times.quantiles().never
+    }
+
+    pub(super) fn in_words(&self) -> String {
+        let [free, held] = [&self.times, &self.held_back].map(|it| it.quantiles().seeds);
+        let [sent, lost] = [free + held, self.lost()].map(|it| grouped(it as u64));
+        let mut text = format!("{sent} sent, {lost} lost");
+        if free > 0 {
+            text += &format!("; until all live nodes had it: {}", self.times.range(3, " s"));
+        }
+        if held > 0 {
+            let (held, times) = (grouped(held as u64), self.held_back.range(3, " s"));
+            text += &format!("; {held} still held back by a cut; until their side had it: {times}");
+        }
+        text
+    }
+}
+
+/// Names with lost events come first, then the order is that of sending.
+pub(super) fn by_name<'a>(pool: &'a PoolSummary<'_>) -> Vec<Named<'a>> {
+    // A map would add more code to this unoptimized crate.
+    let mut events = Vec::from_iter(sendings(pool).into_iter().enumerate());
+    events.order_by_key(|(index, it)| (it.event.name.as_str(), *index));
+    let mut all = Vec::new();
+    for same in events.chunk_by(|one, other| one.1.event.name == other.1.event.name) {
+        let [times, held_back] = [false, true].map(|is_held_back| {
+            let chosen = same.iter().filter(|(_, it)| it.is_held_back == is_held_back);
+            Statistic::of(&mut chosen.map(|(_, it)| it.time(1_000).map(seconds).into()))
+        });
+        all.push((same[0].0, Named { name: &same[0].1.event.name, times, held_back }));
+    }
+    all.order_by_key(|(index, it)| (it.lost() == 0, *index));
+    all.into_iter().map(|(_, it)| it).collect()
 }

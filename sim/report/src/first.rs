@@ -10,6 +10,7 @@ use super::chart::Chart;
 use super::facts::Facts;
 use super::figures::Figure;
 use super::markup::Page;
+use super::split_checks::{self, Checks};
 use super::{Configuration, ReportError, keys, servers, split, zones};
 
 /// The style of several pictures in one place.
@@ -82,9 +83,12 @@ pub(super) fn screen(
     let scenario = pool.scenario;
     verdict(page, pool, std::slice::from_ref(pool));
     status(page, pool, configuration);
-    match zones::measured(pool) {
-        Some(writes) => zones::screen(page, pool, writes),
-        None => tiles(page, pool),
+    // There is room for one of these above the picture. The others follow it.
+    let (writes, checks) = (zones::measured(pool), Checks::of(pool));
+    match (writes, &checks) {
+        (Some(writes), _) => zones::screen(page, pool, writes),
+        (None, Some(checks)) => split_checks::page::list(page, pool, checks),
+        (None, None) => tiles(page, pool),
     }
     if pictures.len() > 1 {
         page.raw("<div class=\"tabs\">\n");
@@ -101,10 +105,13 @@ pub(super) fn screen(
         page.raw("</div>\n");
     }
     page.raw("</header>\n");
-    if let Some(writes) = zones::measured(pool) {
-        tiles(page, pool);
-        zones::requests(page, writes);
+    if let Some(checks) = checks.as_ref().filter(|_| writes.is_some()) {
+        split_checks::page::list(page, pool, checks);
     }
+    if writes.is_some() || checks.is_some() {
+        tiles(page, pool);
+    }
+    writes.into_iter().for_each(|it| zones::requests(page, it));
     page.element("p class=\"lead\"", &unwrapped(&scenario.description));
     let setting = format!(
         "Scenario {}: {}, {} s of virtual time each. Configuration {:016x}.",

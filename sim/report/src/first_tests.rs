@@ -85,18 +85,21 @@ fn an_update_tells_how_many_are_away_at_a_time() {
 }
 
 #[test]
-fn a_cut_tells_who_was_called_failed() {
-    let cut = scenario(
-        "nodes = 5\n[[fault]]\nat = \"10s\"\nfor = \"40s\"\npartition = [[\"host1..host3\"], [\"host4..host5\"]]",
-    );
-    // There is no history, and the figure needs none.
-    let only = run(&cut.clone().into(), 1, &Options::default()).into_root();
-    let answers = answers::all(&PoolSummary::new(&cut, vec![only], &Timing::default()));
-    assert_eq!(answers[0].value, "2 nodes");
-    assert_eq!(answers[0].label, "declared failed by most nodes while alive");
-    assert!(answers[0].note.starts_with("host4 to host5. 3 more by at most 2 others. Seed 1."));
-    assert_eq!(answers[1].label, "until no node listed one beyond the partition as alive");
-    assert_eq!(answers[2].label, "from the healing until the sides had merged");
+fn only_a_cut_that_is_no_split_opens_with_who_was_called_failed() {
+    let answers = |one_way: bool| {
+        let cut = scenario(&format!(
+            "nodes = 5\n[[fault]]\nat = \"10s\"\nfor = \"40s\"\none_way = {one_way}\n\
+             partition = [[\"host4..host5\"], [\"host1..host3\"]]"
+        ));
+        // There is no history, and the figure needs none.
+        let only = run(&cut.clone().into(), 1, &Options::default()).into_root();
+        answers::all(&PoolSummary::new(&cut, vec![only], &Timing::default()))
+    };
+    let one_way = answers(true);
+    assert_eq!(one_way[0].label, "declared failed by most nodes while alive");
+    assert!(one_way[0].note.contains("host5"), "{one_way:?}");
+    let split = said(&answers(false));
+    assert!(split.iter().all(|it| !it.contains("declared failed")), "{split:?}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use uwasa_sim_scenario::{Datacenter, Scenario};
 use super::facts::{Facts, places, portable};
 use super::figures::Figure;
 use super::markup::{Page, escape};
-use super::{Configuration, first, invariants, see, tables, zones};
+use super::{Configuration, first, invariants, see, split_checks, tables, zones};
 
 /// The whole page. Each figure comes with its SVG, if it has one; `first` are those on the first screen.
 pub(super) fn page(
@@ -24,6 +24,7 @@ pub(super) fn page(
         if first.len() > 1 { first::TABS } else { "" },
         zones::measured(pool).map_or("", |_| zones::STYLE),
         recorded.map_or("", |_| see::STYLE),
+        if split_checks::splits(pool).is_empty() { "" } else { split_checks::page::STYLE },
     ];
     let mut page = Page::new(&format!("{} – simulation report", scenario.name), &styles.concat());
     first::screen(&mut page, pool, configuration, first);

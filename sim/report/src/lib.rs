@@ -41,6 +41,7 @@ mod servers;
 mod servers_tests;
 pub mod snapshot;
 mod split;
+mod split_checks;
 pub mod stats;
 mod summary;
 mod tables;

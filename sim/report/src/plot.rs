@@ -2,7 +2,7 @@
 
 pub use super::axis::Axis;
 use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, SKY, VERMILLION};
-pub use super::chart::{Heat, Stroke};
+pub use super::chart::{Heat, Shade, Stroke};
 use super::{ReportError, canvas};
 
 /// The colours, in the order in which curves take them.

@@ -1,8 +1,9 @@
 //! The figure of how queries are acked and answered.
 
 use uwasa_core::collections::Order as _;
-use uwasa_sim_base::{counted, reached, seconds, trimmed};
+use uwasa_sim_base::{counted, grouped, reached, seconds, trimmed};
 use uwasa_sim_engine::results::metrics::{QuerySpread, Replies, SeedResult};
+use uwasa_sim_engine::results::query_names::QueryName;
 use uwasa_sim_scenario::named;
 
 use super::axis::{Axis, nice_step, round_up};
@@ -24,6 +25,21 @@ const LEAST: f64 = 0.001;
 struct Group<'a> {
     label: String,
     sent: Vec<&'a QuerySpread>,
+}
+
+/// `2 sent; responses: 66.7 % (40 of 60); acks: 100.0 % (60 of 60)`.
+pub(super) fn in_words(it: &QueryName<'_>) -> String {
+    let mut text = format!("{} sent", grouped(it.sent as u64));
+    if it.refused > 0 {
+        text += &format!(", {} refused", grouped(it.refused as u64));
+    }
+    for (what, share) in [("responses", it.responses), ("acks", it.acks)] {
+        if let Some(percent) = share.percent() {
+            let [came, owed] = [share.came, share.owed].map(|it| grouped(it as u64));
+            text += &format!("; {what}: {percent:.1} % ({came} of {owed})");
+        }
+    }
+    text
 }
 
 /// How the queries of the workload were acked and answered; none if there were no queries.

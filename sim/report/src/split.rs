@@ -4,7 +4,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{counted, grouped, seconds, trimmed};
 use uwasa_sim_engine::check::oracle::groups;
 use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::metrics::{Split, SplitHistory, SplitPoint};
+use uwasa_sim_engine::results::metrics::{Progress, Split, SplitHistory, SplitPoint};
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, named};
 
 use super::axis::Axis;
@@ -42,7 +42,7 @@ pub(super) fn figure(pool: &PoolSummary<'_>) -> Option<Figure> {
         let kinds = [
             (DETECTING, "until detected"),
             (MERGING, "until merged"),
-            (MISSED, "not detected, or not merged"),
+            (MISSED, "not detected by all, or not merged"),
         ];
         lanes.legend.extend(kinds.into_iter().filter(|it| bars.iter().any(|bar| bar.fill == it.0)));
         lanes.rows.push(Lane { label: "the cluster".into(), bars });
@@ -79,7 +79,7 @@ pub(super) fn figure(pool: &PoolSummary<'_>) -> Option<Figure> {
 }
 
 /// `a, b`, `host3`, `host1–host5` or `12 hosts`, and whether that is one thing.
-fn name(scenario: &Scenario, group: &[NodeIndex]) -> (String, bool) {
+pub(super) fn name(scenario: &Scenario, group: &[NodeIndex]) -> (String, bool) {
     let (members, regions) = (scenario.members(), &scenario.network.regions);
     let mut has_region = vec![false; regions.len().max(1)];
     group.iter().for_each(|it| has_region[usize::from(members[*it as usize].region)] = true);
@@ -185,10 +185,16 @@ fn reactions(splits: &[Split], end: f64) -> Vec<Bar> {
             )
         };
         let brief = |time| format!("{} s", trimmed(seconds(time), 1));
-        let (all, most) = (words("detected", split.detected), words("99 %", split.mostly_detected));
-        let texts = match (split.detected, split.mostly_detected) {
+        let Progress { detected, merged, .. } = split.progress;
+        let (all, most) = (words("detected", detected), words("99 %", split.mostly_detected));
+        let share = trimmed(split.progress.noticed_percent().unwrap_or(0.0), 1);
+        let texts = match (detected, split.mostly_detected) {
             (None, Some(_)) => {
-                vec![format!("detected: {most}, never all"), format!("detected: {most}"), most]
+                vec![
+                    format!("detected: {most}, {share} % in the end"),
+                    format!("detected: {most}"),
+                    most,
+                ]
             }
             (Some(all_at), Some(at)) if all_at > at + SECOND => vec![
                 format!("{all}; {most}"),
@@ -196,15 +202,19 @@ fn reactions(splits: &[Split], end: f64) -> Vec<Bar> {
                 format!("99 %: {}", brief(at)),
             ],
             (Some(time), _) => vec![all, brief(time)],
-            (None, None) => vec![all],
+            (None, None) => vec![
+                format!("{share} % of the pairs noticed"),
+                format!("{share} % noticed"),
+                format!("{share} %"),
+            ],
         };
-        bars.push(bar(seconds(split.at), split.detected, healed.unwrap_or(end), DETECTING, texts));
+        bars.push(bar(seconds(split.at), detected, healed.unwrap_or(end), DETECTING, texts));
         let merge = healed.filter(|at| *at < end && split.has_sides);
         bars.extend(merge.map(|at| {
-            let mut texts = vec![words("merged", split.merged)];
+            let mut texts = vec![words("merged", merged)];
             // The last one has room behind it.
-            texts.extend(split.merged.filter(|_| next < end).map(brief));
-            bar(at, split.merged, next, MERGING, texts)
+            texts.extend(merged.filter(|_| next < end).map(brief));
+            bar(at, merged, next, MERGING, texts)
         }));
     }
     bars

@@ -2,17 +2,18 @@
 
 use uwasa_sim_base::{count, counted, grouped, reached, seconds, thousands, trimmed};
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, RECOVERY, RTT_ERROR, walk,
+    BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, RECOVERY, RTT_ERROR, SPLIT_DETECTED, walk,
 };
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::outcome::{Outcome, WHOLE_AGAIN};
+use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_engine::results::{PoolSummary, analytic};
 use uwasa_sim_scenario::{Scenario, Start};
 
 use super::facts::Facts;
-use super::markup::Page;
-use super::{events, summary};
+use super::markup::{Page, escape};
+use super::{accused, events, queries, split_checks, summary};
 
 /// Most seeds with a row of their own.
 const SEEDS_SHOWN: usize = 50;
@@ -22,9 +23,13 @@ const ROWS_SHOWN: usize = 24;
 /// Figures over all seeds.
 pub(super) fn key_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts) {
     let outcome = &pool.outcome;
-    for (name, times) in events::by_name(pool).iter().take(ROWS_SHOWN) {
-        page.element("p", &format!("Event {name}: {}.", events::in_words(times)));
+    for it in events::by_name(pool).iter().take(ROWS_SHOWN) {
+        page.element("p", &format!("Event {}: {}.", it.name, it.in_words()));
     }
+    for it in query_names(&pool.results).iter().take(ROWS_SHOWN) {
+        page.element("p", &format!("Query {}: {}.", it.name, queries::in_words(it)));
+    }
+    declared_failed(page, pool);
     event_numbers(page, outcome, facts);
     departure_numbers(page, outcome, facts);
     let mut layout = vec![BYTE_RATE, FALSE_FAILURES];
@@ -49,6 +54,16 @@ pub(super) fn key_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts
     );
     if pool.quantiles(RECOVERY).is_some() {
         page.element("p class=\"none\"", WHOLE_AGAIN);
+    }
+}
+
+/// In a split it is right to declare the other side failed, so the first screen does not open with it.
+fn declared_failed(page: &mut Page, pool: &PoolSummary<'_>) {
+    let shown = pool.shown_membership().filter(|_| !split_checks::splits(pool).is_empty());
+    if let Some((seed, membership)) = shown {
+        let it = accused::answer(pool.scenario, seed, &membership.accused);
+        let [value, label, note] = [it.value, it.label, it.note].map(|it| escape(&it));
+        page.raw(format_args!("<p><b>{value}</b> {label}, also across the cut. {note}</p>\n"));
     }
 }
 
@@ -226,6 +241,9 @@ fn is_cold(scenario: &Scenario) -> bool {
 }
 
 fn with_unit(value: Option<f64>, metric: &Metric) -> String {
+    if value.is_none() && metric.key == SPLIT_DETECTED.key {
+        return "not by all pairs".into();
+    }
     figure(value, metric.unit.decimals(), metric.unit.suffix())
 }
 

@@ -7,19 +7,20 @@ mod verdict;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{counted, grouped, nanos_text, percent, reached, real_time, seconds};
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, LAST_FAULT, Metric, RECOVERY, SPLIT_DETECTED, SPLIT_MERGED, UNDETECTED, UNMERGED,
-    walk,
+    BYTE_RATE, LAST_FAULT, LATE_VERDICTS, Metric, OWN_SIDE, QUERY_ACKS, QUERY_RESPONSES, RECOVERY,
+    SPLIT_DELIVERED, SPLIT_DETECTED, SPLIT_MERGED, SPLIT_NOTICED, UNDETECTED, UNMERGED, walk,
 };
 use uwasa_sim_engine::results::metrics::{FalseFailure, SeedResult};
 use uwasa_sim_engine::results::outcome::{
     CoordinateFigures, DepartureFigures, EventFigures, ExpectOutcome, InvariantOutcome, Note,
     Outcome, Quantiles, RouteFigures, figure,
 };
+use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_engine::results::statistic::{Sample, Statistic};
 use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::format_duration;
 
-use super::events;
+use super::{events, queries};
 pub use verdict::Verdict;
 
 /// Most missed seeds that are named one by one.
@@ -78,7 +79,9 @@ fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String], style: Style) -> Vec<S
     lines.pop_if(|line| line.is_empty());
     lines.extend(clients::cluster(pool));
     lines.extend(event_names(pool, style));
+    lines.extend(query_lines(pool));
     lines.extend(splits::lines(pool));
+    lines.extend(late_verdicts(pool, style));
     lines.extend(other_metrics(pool, style));
     lines.extend(notes(outcome));
     lines.push(String::new());
@@ -242,14 +245,16 @@ fn key_figures(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
     }
     let is_incomplete = outcome.departures.len() > ROWS_SHOWN
         || outcome.departures.iter().any(|it| it.t100.never > 0);
-    lines.extend(is_incomplete.then(|| all_departures(pool)));
+    lines.extend(is_incomplete.then(|| all_departures(pool)).into_iter().flatten());
     lines.extend(event_names(pool, style));
+    lines.extend(query_lines(pool));
     lines.extend(recovery(pool));
     lines.extend(pool.members_seen().map(|words| row("members seen", words)));
     lines.extend(outcome.coordinates.as_ref().filter(|_| is_full).map(coordinates));
     let found =
         pool.false_positives().map(|(count, details)| format!("{} {details}", grouped(count)));
     lines.push(row("false positives", found.unwrap_or_else(|| "0".into())));
+    lines.extend(late_verdicts(pool, style));
     lines.extend(value(pool, BYTE_RATE, " sent", style).map(|it| row("bytes per node", it)));
     lines.extend(other_metrics(pool, style));
     lines.extend(is_full.then(|| row("engine events", grouped(outcome.engine_events))));
@@ -263,21 +268,46 @@ fn event_names(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
     let (all, word) =
         (events::by_name(pool), if style == Style::Brief { "event" } else { "every" });
     let (shown, rest) = all.split_at(all.len().min(ROWS_SHOWN));
-    let lost: usize = rest.iter().map(|it| it.1.quantiles().never).sum();
+    let lost: usize = rest.iter().map(events::Named::lost).sum();
     let more =
         format!("and {}, with {} lost", counted(rest.len(), "more name"), counted(lost, "event"));
-    let lines = shown.iter().map(|(name, it)| row(&format!("{word} {name}"), events::in_words(it)));
+    let lines = shown.iter().map(|it| row(&format!("{word} {}", it.name), it.in_words()));
     lines.chain((!rest.is_empty()).then(|| row("", more))).collect()
 }
 
-fn all_departures(pool: &PoolSummary<'_>) -> String {
-    let all = pool.results.iter().flat_map(|it| &it.departures);
-    let all = Statistic::of(&mut all.map(|it| match it.observers {
-        // No node listed it any more.
-        0 => Sample::Is(0.0),
-        observers => reached(&it.delays, observers, 1_000).map(seconds).into(),
-    }));
-    row("all departures", format!("until all knew: {}{}", all.range(2, " s"), all.lacks("cases")))
+/// One line for each name.
+fn query_lines(pool: &PoolSummary<'_>) -> Vec<String> {
+    let all = query_names(&pool.results);
+    let (shown, rest) = all.split_at(all.len().min(ROWS_SHOWN));
+    let more = format!("and {} in summary.json", counted(rest.len(), "more name"));
+    let lines = shown.iter().map(|it| row(&format!("query {}", it.name), queries::in_words(it)));
+    lines.chain((!rest.is_empty()).then(|| row("", more))).collect()
+}
+
+/// A leave is announced and a crash must be detected, so each kind has its own line if there are both.
+fn all_departures(pool: &PoolSummary<'_>) -> Vec<String> {
+    let all = || pool.results.iter().flat_map(|it| &it.departures);
+    let mut kinds = vec![("crash", "all crashes"), ("leave", "all leaves")];
+    kinds.retain(|(kind, _)| all().any(|it| it.kind == *kind));
+    let line = |(kind, label): &(&str, &str)| {
+        let times = Statistic::of(&mut all().filter(|it| it.kind == *kind).map(|it| {
+            match it.observers {
+                // No node listed it any more.
+                0 => Sample::Is(0.0),
+                observers => reached(&it.delays, observers, 1_000).map(seconds).into(),
+            }
+        }));
+        let text = format!("until all knew: {}{}", times.range(2, " s"), times.lacks("cases"));
+        row(if kinds.len() == 1 { "all departures" } else { label }, text)
+    };
+    kinds.iter().map(line).collect()
+}
+
+/// `None` if no seed has any.
+fn late_verdicts(pool: &PoolSummary<'_>, style: Style) -> Option<String> {
+    pool.values.iter().find(|it| it.count(LATE_VERDICTS) > 0)?;
+    let count = value(pool, LATE_VERDICTS, "", style)?;
+    Some(row(LATE_VERDICTS.label, format!("{count}, not false: the cut dropped their last ping")))
 }
 
 /// The median of a metric, with its unit and `words`. People also get the range.
@@ -294,17 +324,20 @@ fn value(pool: &PoolSummary<'_>, metric: &Metric, words: &str, style: Style) -> 
 }
 
 fn other_metrics(pool: &PoolSummary<'_>, style: Style) -> impl Iterator<Item = String> {
-    // The split checks say the same.
-    let repeated = [UNDETECTED.key, UNMERGED.key, SPLIT_DETECTED.key, SPLIT_MERGED.key];
-    let hidden = if style == Style::Brief { 4 } else { 2 };
-    walk(&[]).into_iter().filter(move |it| !repeated[..hidden].contains(&it.key)).filter_map(
-        move |it| {
+    // Other lines say the same. Those that scripts may read stay for them.
+    let mut hidden =
+        vec![UNDETECTED, UNMERGED, SPLIT_NOTICED, OWN_SIDE, SPLIT_DELIVERED, LATE_VERDICTS];
+    hidden.extend([SPLIT_DETECTED, SPLIT_MERGED].iter().filter(|_| style == Style::Brief));
+    hidden.extend([QUERY_ACKS, QUERY_RESPONSES].iter().filter(|_| style != Style::Piped));
+    walk(&[])
+        .into_iter()
+        .filter(move |it| hidden.iter().all(|other| other.key != it.key))
+        .filter_map(move |it| {
             // The column of labels is narrow.
             let (label, rest) =
                 it.label.strip_suffix(" per node").map_or((it.label, ""), |it| (it, " per node"));
             Some(row(label, value(pool, it, rest, style)?))
-        },
-    )
+        })
 }
 
 fn speed(Outcome { timing, .. }: &Outcome) -> String {

@@ -279,15 +279,17 @@ fn compare_splits(log: &Log, run: &PoolRun) -> usize {
                 detected = None;
             }
         }
-        assert_eq!(split.detected, detected, "seed {}", run.result.seed);
-        if let (Some(merged), Some((_, cut))) = (split.healed.zip(split.merged), during.last()) {
+        assert_eq!(split.progress.detected, detected, "seed {}", run.result.seed);
+        if let (Some(merged), Some((_, cut))) =
+            (split.healed.zip(split.progress.merged), during.last())
+        {
             let is_merged =
                 |at| across(cut, log.at(at)).iter().all(|pair| log.at(at).sees.contains(pair));
             assert!(
                 is_merged(merged.0 + merged.1)
                     && (merged.1 == 0 || !is_merged(merged.0 + merged.1 - 1))
             );
-            compared += usize::from(split.detected.is_some());
+            compared += usize::from(split.progress.detected.is_some());
         }
     }
     compared

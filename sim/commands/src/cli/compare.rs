@@ -151,10 +151,10 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
     }
     console.line(format!("{}, the same on both sides", counted(seeds.len(), "seed")));
     console.line("");
-    table(&comparison).iter().for_each(|line| console.line(line));
+    table(&comparison).iter().for_each(|line| console.prose(line));
     for (letter, names) in [("A", &comparison.only_a), ("B", &comparison.only_b)] {
         if !names.is_empty() {
-            console.line(format!("only in {letter}: {}", names.join(", ")));
+            console.prose(format!("only in {letter}: {}", names.join(", ")));
         }
     }
     if seeds.len() < PAIRS_WANTED {

@@ -1,16 +1,19 @@
 //! The one writer to standard output and standard error.
 
 use std::fmt::Display;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, IsTerminal as _, Write};
 
 use uwasa_core::text::shown;
 
 use super::Exit;
+use super::wrap::wrap;
 
 /// Standard output and standard error. A reader that goes away (`sim list | head -1`) ends the output, not the run.
 pub struct Console {
     out: BufWriter<io::StdoutLock<'static>>,
     state: Output,
+    /// The columns of the terminal; `None` if the output goes elsewhere.
+    width: Option<usize>,
 }
 
 enum Output {
@@ -19,14 +22,38 @@ enum Output {
     Broken(io::Error),
 }
 
+#[cfg(any(unix, windows))]
+fn terminal_width() -> Option<usize> {
+    uwasa_platform::terminal::size().map(|(_, columns)| columns)
+}
+
+#[cfg(not(any(unix, windows)))]
+const fn terminal_width() -> Option<usize> {
+    None
+}
+
 impl Console {
     pub(crate) fn new() -> Self {
-        Self { out: BufWriter::new(io::stdout().lock()), state: Output::Open }
+        Self {
+            out: BufWriter::new(io::stdout().lock()),
+            state: Output::Open,
+            width: terminal_width(),
+        }
     }
 
     /// One line on standard output, whatever the text holds.
     pub fn line(&mut self, text: impl AsRef<str>) {
         self.raw(&shown(text.as_ref().trim_end(), ""));
+    }
+
+    /// A line for people. A terminal gets it broken between words; a script gets it whole.
+    pub(crate) fn prose(&mut self, text: impl AsRef<str>) {
+        let text = shown(text.as_ref().trim_end(), "");
+        wrap(&text, self.width.unwrap_or(usize::MAX)).iter().for_each(|line| self.raw(line));
+    }
+
+    pub(crate) const fn width(&self) -> Option<usize> {
+        self.width
     }
 
     /// A text of several lines on standard output. What users wrote in it must not break lines of its own.
@@ -57,8 +84,11 @@ impl Console {
     /// One line on standard error, after everything on standard output.
     pub fn error(&mut self, text: impl AsRef<str>) {
         self.flush();
-        // A closed standard error cannot be reported.
-        let _closed = writeln!(io::stderr().lock(), "{}", shown(text.as_ref(), ""));
+        let width = self.width.filter(|_| io::stderr().is_terminal()).unwrap_or(usize::MAX);
+        for line in wrap(&shown(text.as_ref(), ""), width) {
+            // A closed standard error cannot be reported.
+            let _closed = writeln!(io::stderr().lock(), "{line}");
+        }
     }
 
     /// A text of several lines on standard error, as `lines`.

@@ -58,7 +58,7 @@ pub(super) fn list(args: &ListArgs, program: &Program, console: &mut Console) ->
         }
     }
     for line in table(&rows) {
-        console.line(line);
+        console.prose(line);
     }
     for text in &broken {
         console.error(text);

@@ -4,17 +4,20 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::picture_flags::PictureFlags;
 use super::{Console, Exit, sweep};
-use crate::study::sweep::merge as join;
+use crate::study::sweep::merge_and_draw;
 
 const EXAMPLES: &str = "\
-Example:
+Examples:
   sim merge sweeps/part* --out sweeps/whole
       writes the same bytes as one sweep without --shard
+  sim merge sweeps/whole --map whole_again --out sweeps/whole
+      draws a heat map of a finished sweep
 
 Exit codes:
   0  done
-  2  shards are missing, unfinished or from different sweeps; the output lists them
+  2  shards are missing, unfinished or from different sweeps, or --map names no figure
   3  a file could not be read or written";
 
 /// Arguments of `sim merge`.
@@ -27,16 +30,18 @@ pub(super) struct MergeArgs {
     /// Output directory; created if missing
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
+    #[command(flatten)]
+    pictures: PictureFlags,
     /// Do not print the table
     #[arg(long)]
     quiet: bool,
 }
 
 pub(super) fn merge(args: &MergeArgs, console: &mut Console) -> Exit {
-    match join(&args.dirs, &args.out) {
-        Ok(table) => {
+    match merge_and_draw(&args.dirs, &args.out, &args.pictures.drawing()) {
+        Ok((manifest, table)) => {
             if !args.quiet {
-                table.lines().for_each(|line| console.line(line));
+                sweep::show(&table, &manifest, console);
                 console.line("");
                 console.line(format!("results in {}", args.out.display()));
             }

@@ -14,6 +14,7 @@ mod merge;
 mod needs;
 mod overlay;
 mod papers;
+mod picture_flags;
 pub mod play;
 mod progress;
 mod replay;
@@ -25,6 +26,7 @@ mod sweep;
 mod tune;
 mod validate;
 mod why;
+mod wrap;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -162,7 +162,7 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
     if !args.json && !args.quiet {
         let is_complete = all.snapshots.len() == scenarios.len() && exit != Exit::Failed;
         console.line("");
-        console.line(all.verdict.line(is_complete, all.snapshot_differs));
+        console.prose(all.verdict.line(is_complete, all.snapshot_differs));
     }
     exit
 }
@@ -185,10 +185,10 @@ fn compare(
     all.snapshot_differs = compared.exit == Exit::Missed;
     if !args.json && (!args.quiet || compared.exit != Exit::Met) {
         console.line("");
-        console.line(&compared.message);
+        console.prose(&compared.message);
         compared.difference.iter().for_each(|line| console.line(line));
         for line in &compared.notes {
-            console.line(format!("note: newer than the file, and not compared: {line}"));
+            console.prose(format!("note: newer than the file, and not compared: {line}"));
         }
     }
     compared.exit
@@ -272,7 +272,7 @@ fn run_one(
             .chain(config_flags::lines(account.as_ref()))
             .chain(capsules.iter().map(|it| format!("  capsule          {}", it.display())))
             .chain(page(&files).map(|it| format!("  report           {}", it.display())))
-            .for_each(|line| console.line(line));
+            .for_each(|line| console.prose(line));
         console.flush();
     }
     exit

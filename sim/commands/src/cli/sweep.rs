@@ -7,10 +7,11 @@ use uwasa_sim_base::counted;
 use uwasa_sim_engine::run::memory::Footprint;
 use uwasa_sim_engine::run::runner::Progress;
 
+use super::picture_flags::PictureFlags;
 use super::run::Seeds;
 use super::{Console, Exit, Sets, interrupt, load_one, memory, progress};
 use crate::program::Program;
-use crate::study::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
+use crate::study::sweep::{Axis, Grid, Manifest, Order, Plan, Shard, Sweep, SweepError, fold};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -18,6 +19,8 @@ Examples:
       nine points with the seeds of the file; rerun the command to resume after an interruption
   sim sweep scenarios/52-nodes.toml --grid config.gossip_nodes=2,3,4 --seeds 100 --shard 3/8 --out sweeps/part3
       the third of eight shards; `sim merge` merges them
+  sim sweep split-map --grid 'fault[0].for=10s,20s,60s' --map split_merged --out sweeps/splits
+      also a heat map of one figure; on a finished sweep it only draws
 
 A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1. Files in DIR:
   sweep.json     the manifest; a different sweep cannot use the directory
@@ -26,6 +29,7 @@ A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1.
   table.md       the main figures
   held.svg       the share of seeds that met the expectations: lines for one axis, a heat map for more; also as PNG
   times.svg      for one axis, the main times; also as PNG
+  map-FIGURE.svg for each --map, the worst seed at every point; also as PNG, and in table.md
 
 Exit codes:
   0  done; expectations may have been missed: the table counts them
@@ -56,6 +60,8 @@ pub(super) struct SweepArgs {
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     #[command(flatten)]
+    pictures: PictureFlags,
+    #[command(flatten)]
     pub(super) sets: Sets,
     /// Do not show progress or the table
     #[arg(long)]
@@ -82,6 +88,10 @@ pub(super) fn sweep(args: &SweepArgs, program: &Program, console: &mut Console) 
         Ok(plan) => plan,
         Err(problems) => return failed(&SweepError::Input(problems), console),
     };
+    let problems = args.pictures.drawing().problems(&plan.manifest);
+    if !problems.is_empty() {
+        return failed(&SweepError::Input(problems), console);
+    }
     if args.grid.is_empty() && !args.quiet {
         console.error(
             "no --grid: the scenario runs unchanged, as one point; add an axis such as --grid network.loss=0,0.1,0.25",
@@ -102,7 +112,7 @@ pub(super) fn sweep(args: &SweepArgs, program: &Program, console: &mut Console) 
 }
 
 fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), SweepError> {
-    let sweep = Sweep::open(plan.clone(), &args.out)?;
+    let sweep = Sweep::open(plan.clone(), &args.out)?.with(args.pictures.drawing());
     let pending = sweep.pending();
     let (bytes, nodes) = plan.largest;
     let jobs = Footprint { bytes, nodes }.jobs(pending.len(), args.jobs);
@@ -138,13 +148,21 @@ fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), Sweep
         counted(plan.manifest.grid.len(), "point")
     ));
     console.line("");
-    done.table.lines().for_each(|line| console.line(line));
+    show(&done.table, &plan.manifest, console);
     console.line("");
     console.line(format!("results in {}", args.out.display()));
     if done.broken > 0 {
         console.line(format!("invariants were violated in {}", counted(done.broken, "unit")));
     }
     Ok(())
+}
+
+/// Prints the tables. A terminal gets a wide one in parts.
+pub(super) fn show(tables: &str, manifest: &Manifest, console: &mut Console) {
+    let axes = manifest.grid.0.iter().filter(|it| it.values.len() > 1).count();
+    for line in fold(tables, axes, console.width().unwrap_or(usize::MAX)) {
+        if line.starts_with('|') { console.line(line) } else { console.prose(line) }
+    }
 }
 
 /// Prints what is wrong and says which exit code it means.

@@ -8,6 +8,8 @@ mod deaths;
 mod degraded;
 mod events;
 mod groups;
+mod held_back;
+mod late;
 mod matrix;
 pub(crate) mod measurements;
 mod queries;
@@ -17,6 +19,7 @@ mod results;
 mod series;
 mod sight;
 mod size;
+mod split_sides;
 mod splits;
 
 pub use coordinates::{Coordinates, Within};
@@ -38,6 +41,8 @@ use crate::net::Fabric;
 use accusations::Accusations;
 use deaths::TrueDeaths;
 use degraded::Degraded;
+use held_back::HeldBack;
+use late::LateVerdicts;
 use recovery::Recovery;
 use size::Sizes;
 use splits::Splits;
@@ -89,6 +94,8 @@ pub struct Oracle {
     /// See [`Sizes::finish`].
     seen_since: Vec<Nanos>,
     false_failures: Vec<(Nanos, NodeIndex, NodeIndex)>,
+    late_verdicts: LateVerdicts,
+    held_back: HeldBack,
     /// Per watched subject, what each observer saw.
     sightings: Vec<Option<Box<[Sighting]>>>,
     /// Nodes that have shut themselves down, and when.
@@ -130,6 +137,8 @@ impl Oracle {
             true_deaths: TrueDeaths::default(),
             seen_since: Vec::new(),
             false_failures: Vec::new(),
+            late_verdicts: LateVerdicts::default(),
+            held_back: HeldBack::default(),
             sightings: vec![None; count],
             shut_downs: Vec::new(),
             degraded: Degraded::new(scenario),
@@ -327,8 +336,29 @@ impl Oracle {
     }
 
     /// A link is about to change.
-    pub(crate) fn rewired(&mut self, now: Nanos) {
+    pub(crate) fn rewired(&mut self, world: WorldView<'_>) {
+        let now = world.fabric.now;
+        if now == world.scenario.duration {
+            self.survey_held_back(now, &world.fabric.topology);
+        }
         self.splits.iter_mut().for_each(|it| _ = it.stale_since.get_or_insert(now));
+    }
+
+    /// Whether the scenario cuts any link.
+    pub(crate) const fn has_cuts(&self) -> bool {
+        self.splits.is_some()
+    }
+
+    /// See [`GroundTruth::LastPing`](crate::fact::GroundTruth::LastPing).
+    pub(crate) fn last_ping(&mut self, observer: NodeIndex, subject: NodeIndex, is_cut: bool) {
+        if !self.is_member(observer) || !self.is_member(subject) {
+            return;
+        }
+        if is_cut {
+            self.late_verdicts.on_cut_ping(observer, subject, self.away.len());
+        } else {
+            self.late_verdicts.forget_ping(observer, subject);
+        }
     }
 
     /// The time after which [`Self::sample`] is due.
@@ -437,13 +467,18 @@ impl Oracle {
             self.accusations.on_alive(observer, subject);
             self.note_sighting(edge, fabric.now, true);
         }
+        // Every change of state ends the suspicion that the last ping belonged to.
+        let was_ping_cut = self.late_verdicts.forget_ping(observer, subject);
         match to {
             Some(MemberState::Suspect) => self.note_suspicion(edge, fabric.now),
             Some(state @ (MemberState::Dead | MemberState::Left)) => {
                 self.note_departure(observer, subject, state, fabric.now);
                 if state == MemberState::Dead {
                     self.note_sighting(edge, fabric.now, false);
-                    if self.true_deaths.is_false(edge, is_live[1], world) {
+                    let is_wrong = self.true_deaths.is_false(edge, is_live[1], world);
+                    if is_wrong && was_ping_cut {
+                        self.late_verdicts.count += 1;
+                    } else if is_wrong {
                         self.false_failures.push((fabric.now, observer, subject));
                         self.splits
                             .iter_mut()

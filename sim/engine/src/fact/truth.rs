@@ -48,6 +48,13 @@ pub enum GroundTruth<'a> {
         node: NodeIndex,
         trace: &'a Trace,
     },
+    /// `observer` pings a suspect before it declares it failed. This follows again with `is_cut` if a cut drops the ping or
+    /// its ack. Only in scenarios that cut links.
+    LastPing {
+        observer: NodeIndex,
+        subject: NodeIndex,
+        is_cut: bool,
+    },
     EventIssued {
         from: NodeIndex,
         name: &'a str,

@@ -14,7 +14,9 @@ use uwasa_sim_base::{count, seconds};
 use uwasa_sim_scenario::{Datacenter, Measure, Nanos, Scale};
 
 use super::PoolRun;
+use super::cut_events::cut_events;
 use super::metrics::{QuerySpread, Replies, Split};
+use super::query_names::Share;
 use super::statistic::{Sample, Statistic};
 use crate::observer::Protocol;
 
@@ -65,7 +67,7 @@ metrics! {
     SPLIT_BEGAN = metric("split_began", "Start of the first split", Unit::Seconds,
         |_, run| splits(run).first().map(|it| seconds(it.at))).optional().placed();
     SPLIT_DETECTED = metric("split_detected", "split detected", Unit::Seconds,
-        |_, run| slowest_detection(run, |it| it.detected)).optional().only_with(SPLIT_BEGAN);
+        |_, run| slowest_detection(run, |it| it.progress.detected)).optional().only_with(SPLIT_BEGAN);
     SPLIT_MOSTLY_DETECTED = metric("split_mostly_detected", "Split detected by 99 % of the pairs", Unit::Seconds,
         |_, run| slowest_detection(run, |it| it.mostly_detected)).optional().only_with(SPLIT_BEGAN).placed();
     SPLIT_HEALED = metric("split_healed", "End of the last split", Unit::Seconds,
@@ -73,9 +75,19 @@ metrics! {
     SPLIT_MERGED = metric("split_merged", "split merged", Unit::Seconds,
         slowest_merge).optional().only_with(SPLIT_HEALED);
     UNDETECTED = metric("splits_undetected", "undetected splits", Unit::Count,
-        |_, run| missing(splits(run), |it| it.detected)).optional();
+        |_, run| missing(splits(run), |it| it.progress.detected)).optional();
     UNMERGED = metric("splits_unmerged", "unmerged splits", Unit::Count,
-        |pool, run| missing(&healed(pool, splits(run)), |it| it.merged)).optional();
+        |pool, run| missing(&healed(pool, splits(run)), |it| it.progress.merged)).optional();
+    SPLIT_NOTICED = metric("split_noticed", "pairs that noticed", Unit::Percent,
+        |_, run| splits(run).iter().filter_map(|it| it.progress.noticed_percent()).reduce(f64::min)).optional();
+    OWN_SIDE = metric("own_side_verdicts", "own-side verdicts", Unit::Count,
+        |_, run| splits(run).first().map(|_| count(splits(run).iter().map(|it| it.progress.dropped).sum()))).optional();
+    LATE_VERDICTS = metric("late_verdicts", "late verdicts", Unit::Count,
+        |_, run| run.membership.splits.as_ref().map(|_| run.membership.late_verdicts as f64)).optional();
+    SPLIT_EVENTS = metric("split_events", "Events sent while a link was cut", Unit::Count,
+        |_, run| Some(count(cut_events(&run.result, &run.membership).len())).filter(|it| *it > 0.0)).optional().placed();
+    SPLIT_DELIVERED = metric("split_delivered", "split delivered", Unit::Seconds,
+        slowest_delivery).optional().only_with(SPLIT_EVENTS);
     GOSSIP_RATE = metric("gossip_bytes_per_second", "gossip traffic", Unit::BytesPerSecond,
         |pool, run| Some(rate(pool, run.traffic.as_ref()?.bytes(Protocol::Gossip)))).optional();
     RAFT_RATE = metric("raft_bytes_per_second", "Raft traffic", Unit::BytesPerSecond,
@@ -96,10 +108,7 @@ fn rate(pool: &Datacenter, bytes: u64) -> f64 {
 
 /// The replies to all queries, in percent of those that the matching live nodes owe.
 fn replied(run: &PoolRun, kind: fn(&QuerySpread) -> Option<&Replies>) -> Option<f64> {
-    let all = run.result.queries.iter().filter_map(kind);
-    let (came, owed) = all
-        .fold((0, 0.0), |(came, owed), it| (came + it.delays.len(), owed + f64::from(it.audience)));
-    (owed > 0.0).then(|| 100.0 * count(came) / owed)
+    Share::of(&mut run.result.queries.iter().filter_map(kind)).percent()
 }
 
 fn splits(run: &PoolRun) -> &[Split] {
@@ -107,7 +116,7 @@ fn splits(run: &PoolRun) -> &[Split] {
 }
 
 /// Whether its network was repaired before the run ended.
-fn is_repaired(split: &Split, pool: &Datacenter) -> bool {
+pub fn is_repaired(split: &Split, pool: &Datacenter) -> bool {
     split.has_sides && split.healed.is_some_and(|at| at < pool.duration)
 }
 
@@ -128,15 +137,21 @@ fn slowest_detection(run: &PoolRun, time: fn(&Split) -> Option<Nanos>) -> Option
 
 /// `None` also if sides have stayed apart to the end, or for longer than that until the next split.
 fn slowest_merge(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
-    let slowest = splits(run).iter().filter_map(|it| it.merged).max()?;
+    let slowest = splits(run).iter().filter_map(|it| it.progress.merged).max()?;
     let nexts = splits(run).iter().skip(1).map(|it| it.at).chain([Nanos::MAX]);
     let mut missed = splits(run)
         .iter()
         .zip(nexts)
-        .filter(|(it, _)| is_repaired(it, pool) && it.merged.is_none());
+        .filter(|(it, _)| is_repaired(it, pool) && it.progress.merged.is_none());
     missed
         .all(|(it, next)| it.healed.is_some_and(|at| next - at <= slowest))
         .then(|| seconds(slowest))
+}
+
+/// `None` also if an event has missed a node to which it had a path.
+fn slowest_delivery(_: &Datacenter, run: &PoolRun) -> Option<f64> {
+    let times = cut_events(&run.result, &run.membership).into_iter().map(|it| it.time);
+    times.reduce(|one, other| Some(one?.max(other?)))?.map(seconds)
 }
 
 fn falsely_failed_nodes(_: &Datacenter, run: &PoolRun) -> Option<f64> {

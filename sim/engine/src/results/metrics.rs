@@ -11,7 +11,8 @@ use uwasa_sim_scenario::Nanos;
 
 pub use crate::check::oracle::measurements::{
     Aftermath, ClusterSize, ConvergencePoint, CoordinateErrors, CoordinateSample, Departure,
-    EventSpread, FalseFailure, Membership, QuerySpread, Replies, Split, SplitHistory, SplitPoint,
+    EventSpread, FalseFailure, Membership, Progress, QuerySpread, Replies, Side, Split,
+    SplitHistory, SplitPoint,
 };
 pub use crate::check::{Invariant, Standing, Violation};
 pub use crate::totals::Totals;

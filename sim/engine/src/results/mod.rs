@@ -2,6 +2,7 @@
 
 pub mod analytic;
 pub(crate) mod availability;
+pub mod cut_events;
 pub mod expect;
 pub mod failover;
 pub mod figure_bounds;
@@ -11,6 +12,7 @@ pub mod metric_table;
 pub mod metrics;
 pub(crate) mod notes;
 pub mod outcome;
+pub mod query_names;
 pub mod routes;
 mod run;
 pub mod statistic;

@@ -70,7 +70,11 @@ pub fn start<'a>(
     let arrivals = setup.arrivals.clone();
     let exact =
         datacenter.samples_bytes().then(|| modelled_hosts(datacenter, &mut setup.sample_rng()));
+    let has_cuts = monitor.oracle.has_cuts();
     let mut world = World::new(setup, application, Observers::new(Box::new(monitor), extra));
+    if has_cuts {
+        world.follow_last_pings();
+    }
     exact.into_iter().for_each(|hosts| world.sample_bytes(hosts));
     world.start(&arrivals, guest);
     world
@@ -108,6 +112,7 @@ pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
     let now = fabric.now;
     oracle.sample(now, world);
     oracle.end(now);
+    oracle.survey_held_back(now, &fabric.topology);
     datacenter.bytes_note().into_iter().for_each(|it| notes.insert(0, it.into()));
     notes::add(&oracle, world, &mut notes);
     // Only the handlers of `serf` act on it.
@@ -223,7 +228,10 @@ impl Monitor for PoolMonitor {
             GroundTruth::Killed(node) => oracle.replaced(now, node),
             GroundTruth::ShutDown(node) => oracle.shut_down(now, node),
             GroundTruth::Disturbed => oracle.disturbed(now),
-            GroundTruth::Rewired => oracle.rewired(now),
+            GroundTruth::Rewired => oracle.rewired(world),
+            GroundTruth::LastPing { observer, subject, is_cut } => {
+                oracle.last_ping(observer, subject, is_cut);
+            }
             GroundTruth::ClockChanged { .. } | GroundTruth::Stalled { .. } => {
                 invariants.iter_mut().for_each(|it| it.observe_truth(now, &fact));
             }

@@ -64,6 +64,7 @@ impl World<'_> {
         }
         let packet = self.fabric.packets.get(index);
         let (serial, from, to) = (packet.serial, packet.from, packet.to);
+        self.last_pings.iter_mut().for_each(|it| _ = it.take(serial));
         self.emit(to, &Fact::Dropped { serial, from, why });
         self.fabric.packets.release(index);
     }
@@ -71,6 +72,7 @@ impl World<'_> {
     /// Hands a datagram to its receiver, borrowing the bytes where they lie.
     pub(crate) fn feed_packet(&mut self, index: u32) {
         self.fabric.totals.datagrams_delivered += 1;
+        self.follow_ack(index);
         let packet = self.fabric.packets.get(index);
         let (to, from) = (packet.to, self.fabric.topology.addr(packet.from));
         let arrived = Arrived::Datagram {

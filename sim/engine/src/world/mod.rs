@@ -45,6 +45,7 @@ pub mod guest;
 pub mod host;
 mod input;
 mod join;
+mod last_pings;
 mod lookahead;
 mod output;
 mod process;
@@ -194,6 +195,8 @@ pub struct World<'a> {
     pub changed_views: Option<BTreeSet<NodeIndex>>,
     /// What each node keeps for `why`, as an agent does; empty unless it was asked for.
     evidence: Vec<uwasa_core::why::Evidence>,
+    /// `None` unless the scenario cuts links.
+    last_pings: Option<last_pings::LastPings>,
 }
 
 impl<'a> World<'a> {
@@ -256,6 +259,7 @@ impl<'a> World<'a> {
             observers,
             changed_views: None,
             evidence: Vec::new(),
+            last_pings: None,
         };
         for disk in world.hosts.iter_mut().filter_map(|it| it.disk.as_mut()) {
             disk.compact_bytes_min = buggify.then_some(buggify::COMPACT_BYTES_MIN);

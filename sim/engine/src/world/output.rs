@@ -21,10 +21,11 @@ impl World<'_> {
         if !self.evidence.is_empty() {
             self.gather_evidence(node, source);
         }
-        if !self.evidence.is_empty() || self.buggify_driver.is_some() {
-            while let Some(note) = self.outbox.take_note() {
+        while let Some(note) = self.outbox.take_note() {
+            if !self.evidence.is_empty() || self.buggify_driver.is_some() {
                 self.observers.emit_io(node, Io::Note(&note), view!(self));
             }
+            self.note_last_ping(node, &note);
         }
         let mut messages = Vec::new();
         while let Some(message) = self.outbox.take_message() {
@@ -32,6 +33,8 @@ impl World<'_> {
             messages.push(message);
         }
         self.drain(node);
+        // A blocked process holds its pings back, so no cut has dropped them.
+        self.last_pings.iter_mut().for_each(|it| it.unsent.clear());
         messages.into_iter().for_each(|it| self.notify_guest(node, Notice::Message(it)));
         self.refuse_ping(node);
         if let Some(reason) = self.shut_down.take() {
@@ -84,10 +87,12 @@ impl World<'_> {
                 }
                 Output::Datagram { to, bytes } => {
                     self.observers.monitor.count_bytes(now, Sent::gossip(node, wire_len(bytes)));
-                    let Sending { to, fate, damage } = self.fabric.send_datagram(node, to, bytes);
+                    let sending = self.fabric.send_datagram(node, to, bytes);
+                    let Sending { to, fate, damage } = sending;
                     let serial = self.fabric.totals.datagrams_sent;
                     let fact = Fact::Sent { serial, to, bytes, fate, damage };
                     self.observers.emit(node, &fact, view!(self));
+                    self.follow_datagram(node, sending, serial);
                 }
                 Output::Stream { id, action } => {
                     if let uwasa_core::io::StreamAction::Send(bytes) = &action {

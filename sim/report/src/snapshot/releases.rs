@@ -1,7 +1,7 @@
 //! Which lines of a snapshot the release that wrote a file did not have.
 
-/// The beginnings of the lines that 0.1.4 and 0.1.5 have added.
-const ADDED: [&[&str]; 2] = [
+/// The beginnings of the lines that 0.1.4, 0.1.5 and 0.1.6 have added.
+const ADDED: [&[&str]; 3] = [
     &[
         "flaps:",
         "member events per node:",
@@ -11,6 +11,13 @@ const ADDED: [&[&str]; 2] = [
         "split merged:",
     ],
     &["never happened,", NEVER_DETECTED, "undetected splits:", "unmerged splits:"],
+    &[
+        "pairs that noticed:",
+        "own-side verdicts:",
+        "late verdicts:",
+        "split delivered:",
+        "never happened, split delivered:",
+    ],
 ];
 /// 0.1.4 had this line only for some splits.
 const NEVER_DETECTED: &str = "split detected: never";

@@ -17,7 +17,7 @@ pub enum Notation {
 use Notation::{Number, Rate, Share, Time};
 
 /// A test keeps this equal to that table.
-pub const FIGURES: [(&str, Notation); 31] = [
+pub const FIGURES: [(&str, Notation); 36] = [
     ("converged_at", Time),
     ("last_fault", Time),
     ("whole_again", Time),
@@ -43,6 +43,11 @@ pub const FIGURES: [(&str, Notation); 31] = [
     ("split_merged", Time),
     ("splits_undetected", Number),
     ("splits_unmerged", Number),
+    ("split_noticed", Share),
+    ("own_side_verdicts", Number),
+    ("late_verdicts", Number),
+    ("split_events", Number),
+    ("split_delivered", Time),
     ("gossip_bytes_per_second", Rate),
     ("raft_bytes_per_second", Rate),
     ("rpc_bytes_per_second", Rate),

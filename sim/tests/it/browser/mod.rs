@@ -176,7 +176,7 @@ fn fits_the_first_screen(browser: &mut Page, name: &str) {
         let has_zones = browser.eval("document.querySelector('.impact') !== null") == json!(true);
         let chart = if phone && has_zones { "" } else { ", header figure svg" };
         let bottom = format!(
-            "Math.max(...[...document.querySelectorAll('.verdict, header .answers li, .impact{chart}')] \
+            "Math.max(...[...document.querySelectorAll('.verdict, header .answers li, header .checks, .impact{chart}')] \
              .map((part) => part.getBoundingClientRect().bottom))"
         );
         let bottom = browser.eval(&bottom).as_f64().expect("a number");
@@ -186,9 +186,10 @@ fn fits_the_first_screen(browser: &mut Page, name: &str) {
         );
         let wide = browser.eval("document.documentElement.scrollWidth").as_u64();
         assert_eq!(wide, Some(u64::from(size.0)), "{name}: the page is wider than the screen");
+        let has_checks = browser.eval("document.querySelector('.checks') !== null") == json!(true);
         let answers = browser.eval("document.querySelectorAll('.answers li').length").as_u64();
         assert!(
-            answers.is_some_and(|count| (3..=4).contains(&count)),
+            answers.is_some_and(|count| (if has_checks { 2 } else { 3 }..=4).contains(&count)),
             "{name}: {answers:?} answers"
         );
     }

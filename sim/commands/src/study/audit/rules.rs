@@ -154,7 +154,7 @@ fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situ
             ))
         });
     let running = (0..world.node_count()).filter(|host| world.node(*host).is_some()).count();
-    let PoolRun { mut result, recovery, .. } = simulation.finish().into_root();
+    let PoolRun { mut result, recovery, membership, .. } = simulation.finish().into_root();
     result.events.retain(|it| it.name != LOAD);
     result.queries.retain(|it| it.name != LOAD);
     let within = situation.delivery_within * 1_000_000;
@@ -173,7 +173,8 @@ fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situ
         missed(replies().map(|it| it.delays.len()).sum(), replies().map(|it| it.audience).sum()),
         // A host that is back within seconds is not meant to be detected.
         detection_time(&result, scenario.duration).filter(|_| !situation.has_churn || is_mended),
-        Some(count(result.false_failures.len())),
+        // Under Serf's rules every verdict after a repair is false, so it would flatter Uwasa's to leave out the late ones.
+        Some(count(result.false_failures.len()) + membership.late_verdicts as f64),
         time_to_heal(scenario, whole_again).filter(|_| is_mended),
         merges,
         Some(sent / count(running.max(1)) / seconds(scenario.duration)),

@@ -1,13 +1,14 @@
-//! The pictures of a sweep: lines for one axis, and a heat map for more.
+//! The pictures of a sweep: lines for one axis, a heat map for more, and the maps that were asked for.
 
 use uwasa_sim_base::{count, counted};
 use uwasa_sim_engine::results::outcome::{Quantiles, figure};
 use uwasa_sim_report::ReportError;
-use uwasa_sim_report::plot::{Axis, Heat, Line, Plot, Stroke};
+use uwasa_sim_report::plot::{Axis, Heat, Line, Plot, Shade, Stroke};
 
+use super::Shard;
 use super::plan::Manifest;
 use super::row::PoolRow;
-use super::{Grid, Shard};
+use super::table::Tables;
 
 /// There are so many more colours.
 const EXPECTATIONS_MAX: usize = 5;
@@ -36,11 +37,12 @@ impl Score {
 /// A shard and a single point get none.
 pub(super) fn files(
     manifest: &Manifest,
-    scores: &[Score],
+    Tables { scores, maps, axes, .. }: &Tables<'_>,
 ) -> Result<Vec<(String, Vec<u8>)>, ReportError> {
-    let mut axes = Grid(manifest.grid.0.iter().filter(|it| it.values.len() > 1).cloned().collect());
     let is_whole = manifest.shard == Shard::WHOLE && scores.len() == manifest.grid.len();
-    let Some(last) = axes.0.pop().filter(|_| is_whole) else { return Ok(Vec::new()) };
+    let Some((last, down)) = axes.0.split_last().filter(|_| is_whole) else {
+        return Ok(Vec::new());
+    };
     let seeds = manifest.seeds.len();
     let what =
         if scores[0].held.is_empty() { "violated no invariant" } else { "met the expectations" };
@@ -54,26 +56,38 @@ pub(super) fn files(
         band: None,
         marks: Vec::new(),
     };
+    let rows = Vec::from_iter(down.iter().map(|it| (it.key.clone(), it.values.clone())));
+    let heat = |cells| Heat { rows: rows.clone(), columns: last.values.clone(), cells };
+    let mut files = Vec::new();
+    for map in maps.iter().filter(|it| it.problem().is_none()) {
+        let subtitle =
+            format!("{}. Each cell has its worst; darker orange is worse.", plot.subtitle);
+        let plot = Plot { stem: map.stem(), title: map.title(), subtitle, ..plot.clone() };
+        files.extend(plot.heat_files(heat(map.heat()))?);
+    }
     let mut names = Vec::new();
     for (name, _) in scores.iter().flat_map(|it| &it.times) {
         names.extend((!names.contains(name)).then_some(*name));
     }
-    if axes.0.is_empty() {
-        let held = plot.files()?;
-        let times = (!names.is_empty()).then(|| times(plot, &names, scores).files()).transpose()?;
-        return Ok(held.into_iter().chain(times.into_iter().flatten()).collect());
+    if down.is_empty() {
+        files.extend(plot.files()?);
+        if !names.is_empty() {
+            files.extend(times(plot, &names, scores).files()?);
+        }
+        return Ok(files);
     }
     let cell = |it: &Score| {
         let time = names.first().and_then(|name| it.time(name));
         let time = time.map_or_else(String::new, |it| figure(it.max, 2, " s"));
-        (count(it.passed) / count(seeds), [format!("{} of {seeds}", it.passed), time])
+        // Only a full share is blue, so that one miss in a hundred shows.
+        let missed = 1.0 - count(it.passed) / count(seeds);
+        let shade = if it.passed == seeds { Shade::Perfect } else { Shade::Graded(missed) };
+        (shade, [format!("{} of {seeds}", it.passed), time])
     };
-    let row = |index| Vec::from_iter(axes.point(index).0.into_iter().map(|it| it.1)).join(", ");
     plot.subtitle += ". Blue: all; darker orange: fewer.";
     plot.subtitle.extend(names.first().map(|it| format!(" Time: the worst {it}.")));
-    plot.y = Axis::percent(&Vec::from_iter(axes.0.iter().map(|it| it.key.as_str())).join(", "));
-    let (rows, cells) = ((0..axes.len()).map(row).collect(), scores.iter().map(cell).collect());
-    Ok(plot.heat_files(Heat { rows, columns: last.values, cells })?.into())
+    files.extend(plot.heat_files(heat(scores.iter().map(cell).collect()))?);
+    Ok(files)
 }
 
 fn line(

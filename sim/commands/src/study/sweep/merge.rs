@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::SweepError;
 use super::grid::Shard;
+use super::maps::Drawing;
 use super::places::Places;
 use super::plan::Manifest;
 use super::store::{Store, find};
@@ -19,6 +20,15 @@ const NAMED: usize = 3;
 /// [`SweepError::Input`] with every problem: folders that hold no sweep, parts of different sweeps, parts that are there
 /// twice, missing or not finished. [`SweepError::Disk`].
 pub fn merge(dirs: &[PathBuf], out: &Path) -> Result<String, SweepError> {
+    merge_and_draw(dirs, out, &Drawing::default()).map(|(_, table)| table)
+}
+
+/// The same with maps and labels. Also returns the manifest of the whole sweep.
+pub(crate) fn merge_and_draw(
+    dirs: &[PathBuf],
+    out: &Path,
+    drawing: &Drawing,
+) -> Result<(Manifest, String), SweepError> {
     let mut problems = Vec::new();
     let mut parts: Vec<(&PathBuf, Manifest, Places)> = Vec::new();
     for dir in dirs {
@@ -56,13 +66,14 @@ pub fn merge(dirs: &[PathBuf], out: &Path) -> Result<String, SweepError> {
     if problems.is_empty() {
         problems.extend(gaps(&parts, of));
     }
+    problems.extend(drawing.problems(&whole));
     if !problems.is_empty() {
         return Err(SweepError::Input(problems));
     }
     let mut places = Places::default();
     parts.into_iter().for_each(|(_, _, part)| places.join(part));
-    let (store, _) = Store::resume(out, whole)?;
-    store.complete(places.lines()?, drop)
+    let (store, _) = Store::resume(out, whole.clone())?;
+    Ok((whole, store.complete(places.lines()?, drawing, drop)?))
 }
 
 /// Parts that are twice there, not there, or not finished.

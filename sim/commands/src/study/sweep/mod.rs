@@ -2,7 +2,10 @@
 
 mod charts;
 mod clients;
+mod fold;
 mod grid;
+mod labels;
+mod maps;
 mod merge;
 mod places;
 mod plan;
@@ -21,8 +24,12 @@ use uwasa_core::text::shown;
 use uwasa_sim_base::folder;
 use uwasa_sim_engine::run::runner::RunError;
 
+pub(crate) use fold::fold;
 pub use grid::{Axis, Grid, Point, Shard};
+pub(crate) use labels::Label;
+pub(crate) use maps::Drawing;
 pub use merge::merge;
+pub(crate) use merge::merge_and_draw;
 pub(crate) use places::Places;
 pub use plan::{Manifest, Order, Plan, PlanSource};
 pub use row::{Event, Gone, Invariant, Sizes, Verdict};

@@ -11,6 +11,7 @@ use uwasa_sim_engine::results::metric_table::{
     LAST_FAULT, Metric, PROBES_FAILED, RECOVERY, REFUTATIONS, SUSPICIONS, Values, walk,
 };
 use uwasa_sim_engine::results::metrics::{self, ClusterSize, Departure, EventSpread};
+use uwasa_sim_engine::results::query_names::{QueryName, query_names};
 use uwasa_sim_engine::results::{PoolRun, Run};
 use uwasa_sim_scenario::{Datacenter, Spec};
 
@@ -70,12 +71,22 @@ pub(crate) struct PoolRow {
     pub(crate) verdicts: Vec<Verdict>,
     pub(crate) invariants: Vec<Invariant>,
     pub(crate) events: Vec<Event>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) queries: Vec<QueryRow>,
     pub(crate) departures: Vec<Gone>,
     #[serde(flatten)]
     pub(crate) values: Values,
     pub(crate) cluster_size: Option<Sizes>,
     #[serde(flatten)]
     pub(crate) clients: Option<ClientRow>,
+}
+
+/// The replies to all queries of one name, in percent of those that were owed; `None`: none were.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct QueryRow {
+    pub(super) name: String,
+    pub(super) acks: Option<f64>,
+    pub(super) responses: Option<f64>,
 }
 
 impl RunRow {
@@ -102,6 +113,7 @@ impl PoolRow {
             verdicts: result.verdicts.iter().map(verdict).collect(),
             invariants: result.invariants.iter().map(invariant).collect(),
             events: result.events.iter().map(event).collect(),
+            queries: query_names(std::slice::from_ref(result)).iter().map(query).collect(),
             departures: result.departures.iter().map(gone).collect(),
             values: Values::of(pool, run).select(&walk(&layout)),
             cluster_size: Some(Sizes::of(&run.recovery.cluster_size)),
@@ -220,6 +232,10 @@ fn event(event: &EventSpread) -> Event {
         t100: until(1_000),
         packets_per_node: event.packets_per_node,
     }
+}
+
+fn query(it: &QueryName<'_>) -> QueryRow {
+    QueryRow { name: it.name.into(), acks: it.acks.percent(), responses: it.responses.percent() }
 }
 
 fn gone(gone: &Departure) -> Gone {

@@ -8,6 +8,7 @@ use uwasa_sim_base::parallel;
 use uwasa_sim_engine::run::runner::{Progress, RunError};
 
 use super::SweepError;
+use super::maps::Drawing;
 use super::places::Places;
 use super::plan::Plan;
 use super::row::{Line, RunRow};
@@ -42,6 +43,7 @@ pub struct Sweep {
     plan: Plan,
     store: Store,
     places: Places,
+    drawing: Drawing,
 }
 
 impl Sweep {
@@ -51,7 +53,12 @@ impl Sweep {
     /// [`SweepError`] if the folder holds another sweep, or cannot be used.
     pub fn open(plan: Plan, dir: &Path) -> Result<Self, SweepError> {
         let (store, places) = Store::resume(dir, plan.manifest.clone())?;
-        Ok(Self { plan, store, places })
+        Ok(Self { plan, store, places, drawing: Drawing::default() })
+    }
+
+    /// Chooses the maps and labels that it ends with.
+    pub(crate) fn with(self, drawing: Drawing) -> Self {
+        Self { drawing, ..self }
     }
 
     /// Units that are not finished, in order.
@@ -91,7 +98,7 @@ impl Sweep {
             )]));
         }
         let (mut missed, mut broken) = (0, 0);
-        let table = sink.store.complete(sink.places.lines()?, |row| {
+        let table = sink.store.complete(sink.places.lines()?, &self.drawing, |row| {
             missed += usize::from(!row.run.root.held);
             broken += usize::from(row.run.root.broken() > 0);
         })?;

@@ -16,8 +16,27 @@ use super::row::{Event, PoolRow, RunRow};
 pub(super) const HELD: &str = "held";
 pub(super) const BROKEN: &str = "invariants_broken";
 pub(super) const FAILOVER: &str = "writes_again";
+pub(super) const MEMBERS_SEEN: &str = "members_seen";
+pub(super) const ACKS: &str = "acks";
+pub(super) const RESPONSES: &str = "responses";
+const DATAGRAM_RATE: &str = "datagrams_per_node_second";
 /// The number of a zone's figures that are only lower bounds.
 pub(super) const UNRESOLVED: &str = "unresolved";
+
+/// The metrics of a pool, in the three places where they stand among its other figures.
+fn pool_metrics() -> [Vec<&'static Metric>; 3] {
+    [
+        vec![FALSE_FAILED, FALSE_FAILURES, BYTE_RATE],
+        vec![CONVERGED_AT],
+        walk(&[BY_HEALTHY, BY_DEGRADED, RECOVERY]),
+    ]
+}
+
+/// All figures that a pool can have whose name has one part.
+pub(super) fn pool_keys() -> Vec<&'static str> {
+    let metrics = pool_metrics().into_iter().flatten().map(|it| it.key);
+    [HELD, BROKEN, FAILOVER, DATAGRAM_RATE].into_iter().chain(metrics).collect()
+}
 
 /// The part of a run that a figure belongs to.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -34,6 +53,7 @@ pub enum Scope {
 pub enum Subject {
     Pool,
     Event(String),
+    Query(String),
     Crash,
     Leave,
     Zone(String),
@@ -59,6 +79,7 @@ impl fmt::Display for Name {
         match subject {
             Subject::Pool => write!(out, "{key}"),
             Subject::Event(name) => write!(out, "event.{name}.{key}"),
+            Subject::Query(name) => write!(out, "query.{name}.{key}"),
             Subject::Crash => write!(out, "crash.{key}"),
             Subject::Leave => write!(out, "leave.{key}"),
             Subject::Zone(name) => write!(out, "zone.{name}.{key}"),
@@ -99,7 +120,12 @@ impl Collector {
             for (at, seen) in
                 pool.cluster_size.iter().flat_map(|it| it.at_s.iter().zip(&it.seen_median))
             {
-                all.add(&Subject::Pool, &format!("members_seen.{at}s"), Unit::Count, *seen as f64);
+                all.add(
+                    &Subject::Pool,
+                    &format!("{MEMBERS_SEEN}.{at}s"),
+                    Unit::Count,
+                    *seen as f64,
+                );
             }
             all.zones(pool);
             for time in pool.clients.iter().flat_map(|it| &it.writes_again_s) {
@@ -138,6 +164,13 @@ impl Collector {
             }
             self.add(subject, "packets_per_node", Unit::Mean, *packets_per_node);
         }
+        for it in &row.queries {
+            for (key, share) in [(ACKS, it.acks), (RESPONSES, it.responses)] {
+                if share.is_some() {
+                    self.add(&Subject::Query(it.name.clone()), key, Unit::Percent, share);
+                }
+            }
+        }
         for it in &row.departures {
             let subject = if it.kind == "crash" { Subject::Crash } else { Subject::Leave };
             if subject == Subject::Crash {
@@ -147,15 +180,16 @@ impl Collector {
                 self.add(&subject, key, Unit::Seconds, time);
             }
         }
-        self.metrics(row, &[FALSE_FAILED, FALSE_FAILURES, BYTE_RATE]);
+        let [first, second, rest] = pool_metrics();
+        self.metrics(row, &first);
         let rate = row.datagrams_per_node_second();
-        self.add(&Subject::Pool, "datagrams_per_node_second", Unit::PerSecond, rate);
-        self.metrics(row, &[CONVERGED_AT]);
+        self.add(&Subject::Pool, DATAGRAM_RATE, Unit::PerSecond, rate);
+        self.metrics(row, &second);
         // The row of the WAN pool carries the verdict of the whole run.
         if self.scope != Scope::Wan {
             self.verdict(row);
         }
-        self.metrics(row, &walk(&[BY_HEALTHY, BY_DEGRADED, RECOVERY]));
+        self.metrics(row, &rest);
     }
 
     fn metrics(&mut self, row: &PoolRow, metrics: &[&Metric]) {

@@ -14,6 +14,7 @@ use uwasa_platform::fs as disk;
 use uwasa_sim_base::{folder, input};
 
 use super::SweepError;
+use super::maps::{Drawing, Map};
 use super::places::{Place, Places};
 use super::plan::{Manifest, SCHEMA};
 use super::row::Line;
@@ -120,11 +121,12 @@ impl Store {
     pub(crate) fn complete(
         mut self,
         lines: impl Iterator<Item = Result<(usize, String), SweepError>>,
+        drawing: &Drawing,
         mut seen: impl FnMut(Line),
     ) -> Result<String, SweepError> {
         self.journal = None;
         let (mut results, mut csv) = (Draft::new(&self.dir, RESULTS)?, Draft::new(&self.dir, CSV)?);
-        let mut tables = Tables::new(&self.manifest);
+        let mut tables = Tables::new(&self.manifest, drawing);
         csv.write(tables.head())?;
         for line in lines {
             let (unit, line) = line?;
@@ -141,7 +143,7 @@ impl Store {
         let mut markdown = Draft::new(&self.dir, MARKDOWN)?;
         markdown.write(&table)?;
         let mut drafts = vec![results, csv, markdown];
-        let pictures = super::charts::files(&self.manifest, &tables.scores);
+        let pictures = super::charts::files(&self.manifest, &tables);
         for (name, bytes) in
             pictures.map_err(|it| SweepError::disk(&self.dir, std::io::Error::other(it)))?
         {
@@ -153,11 +155,13 @@ impl Store {
         for draft in drafts {
             draft.replace()?;
         }
+        let unknown = Vec::from_iter(tables.maps.iter().filter_map(Map::problem));
         match fs::remove_file(self.dir.join(JOURNAL)) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 Err(SweepError::disk(&self.dir.join(JOURNAL), error))
             }
-            Ok(()) | Err(_) => Ok(table),
+            Ok(()) | Err(_) if unknown.is_empty() => Ok(table),
+            Ok(()) | Err(_) => Err(SweepError::Input(unknown)),
         }
     }
 }

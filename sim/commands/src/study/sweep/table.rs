@@ -8,12 +8,20 @@ use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_scenario::Measure;
 
 use super::charts::Score;
+use super::grid::Grid;
+use super::labels::labelled;
+use super::maps::{Drawing, Map};
 use super::plan::Manifest;
 use super::row::Line;
 use super::series::{BROKEN, Collector, FAILOVER, HELD, Name, Scope, Series, Subject, UNRESOLVED};
 
 const ROUTES_LEGEND: &str = "A route is `from.to.request`. Each cell is the median (maximum) over the seeds; times are in \
     seconds. `recovery`: from the end of a cut to the next answer; 0 if no request failed, `never` if no cut ended with one.";
+
+/// The headings of the first column after those that name the point and the datacenter.
+pub(super) const RUNS: &str = "runs";
+pub(super) const ZONE: &str = "zone";
+pub(super) const ROUTE: &str = "route";
 
 /// The times that the pictures show.
 const DRAWN: [&str; 4] = [FAILOVER, "t100", RECOVERY.key, SPLIT_DETECTED.key];
@@ -35,12 +43,28 @@ pub(super) struct Tables<'a> {
     routes: Vec<TableRow>,
     score: Score,
     pub(super) scores: Vec<Score>,
+    pub(super) maps: Vec<Map>,
+    /// The axes as pictures and maps show them.
+    pub(super) axes: Grid,
 }
 
 impl<'a> Tables<'a> {
-    pub(super) fn new(manifest: &'a Manifest) -> Self {
+    pub(super) fn new(manifest: &'a Manifest, drawing: &Drawing) -> Self {
         let (samples, pools, zones, routes, score, scores) = Default::default();
-        Self { manifest, point: 0, runs: 0, samples, pools, zones, routes, score, scores }
+        let (maps, axes) = (Map::all(drawing), labelled(&manifest.grid, &drawing.labels));
+        Self {
+            manifest,
+            point: 0,
+            runs: 0,
+            samples,
+            pools,
+            zones,
+            routes,
+            score,
+            scores,
+            maps,
+            axes,
+        }
     }
 
     /// The first line of the CSV file.
@@ -64,6 +88,7 @@ impl<'a> Tables<'a> {
     pub(super) fn end_point(&mut self) -> String {
         let all = std::mem::take(&mut self.samples).series;
         self.add_rows(&all);
+        self.maps.iter_mut().for_each(|it| it.add(&all));
         let own = Vec::from_iter(all.iter().filter(|it| it.name.scope != Scope::Wan));
         for it in columns().filter(|it| DRAWN.contains(&it.key)) {
             let (name, times) =
@@ -91,10 +116,10 @@ impl<'a> Tables<'a> {
         for Name { scope, subject, .. } in all.iter().map(|it| &it.name) {
             let (rows, heading, label) = match subject {
                 _ if done.contains(&(scope, subject)) => continue,
-                Subject::Pool => (&mut self.pools, "runs", self.runs.to_string()),
-                Subject::Zone(name) => (&mut self.zones, "zone", name.clone()),
-                Subject::Route(name) => (&mut self.routes, "route", name.clone()),
-                Subject::Event(_) | Subject::Crash | Subject::Leave => continue,
+                Subject::Pool => (&mut self.pools, RUNS, self.runs.to_string()),
+                Subject::Zone(name) => (&mut self.zones, ZONE, name.clone()),
+                Subject::Route(name) => (&mut self.routes, ROUTE, name.clone()),
+                Subject::Event(_) | Subject::Query(_) | Subject::Crash | Subject::Leave => continue,
             };
             done.push((scope, subject));
             let pool = match scope {
@@ -123,7 +148,7 @@ impl<'a> Tables<'a> {
             reachable node had failed, summed over all runs.\n";
         let beside = "`by healthy`, `by degraded`: false positive verdicts, by the state of the observer. `broken`: invariant \
             violations, summed over all runs.";
-        let heads = ["datacenter", "runs"].into_iter().chain(columns().map(|it| it.head));
+        let heads = ["datacenter", RUNS].into_iter().chain(columns().map(|it| it.head));
         let mut text = format!("{}\n{note}", self.table(&self.pools, heads.collect()));
         // Rows of the first release have none of these columns.
         if has_column(&self.pools, "by healthy") {
@@ -131,7 +156,7 @@ impl<'a> Tables<'a> {
         }
         if !self.zones.is_empty() {
             let measures = Measure::ALL.iter().map(|it| it.key());
-            let heads = ["datacenter", "zone"].into_iter().chain(measures).chain([UNRESOLVED]);
+            let heads = ["datacenter", ZONE].into_iter().chain(measures).chain([UNRESOLVED]);
             text += &format!(
                 "\n{}\n{LONGEST}, in seconds: median (worst) over the seeds. `{UNRESOLVED}`: figures that are lower bounds \
                  because the outage did not end, summed over all runs. A latency is the 99th percentile of a run.\n",
@@ -142,13 +167,16 @@ impl<'a> Tables<'a> {
             let heads = first.cells.iter().map(|(head, _)| head.as_str()).collect();
             text += &format!("\n{}\n{ROUTES_LEGEND}\n", self.table(&self.routes, heads));
         }
+        for map in self.maps.iter().filter(|it| it.problem().is_none()) {
+            text += &map.markdown(&self.axes, self.manifest.seeds.len());
+        }
         text
     }
 
     /// The axes of the grid, and those of the columns `heads` that some row has.
     fn table(&self, rows: &[TableRow], mut heads: Vec<&str>) -> String {
         // A shard may have no units.
-        heads.retain(|head| ["runs", HELD].contains(head) || has_column(rows, head));
+        heads.retain(|head| [RUNS, HELD].contains(head) || has_column(rows, head));
         let axes = self.manifest.grid.0.iter().map(|axis| axis.key.as_str());
         let mut table = vec![axes.chain(heads.clone()).map(str::to_owned).collect()];
         for TableRow { point, cells } in rows {
@@ -242,12 +270,12 @@ fn client_cell(Series { name, unit, samples }: &Series) -> String {
     format!("{median} ({worst})")
 }
 
-fn aligned(table: &[Vec<String>]) -> String {
+pub(super) fn aligned(table: &[Vec<String>]) -> String {
     let width = |column: usize| {
         table
             .iter()
             .filter_map(|line| line.get(column))
-            .map(|cell| cell.chars().count())
+            .map(|cell| cell.chars().count() + cell.matches('|').count())
             .max()
             .unwrap_or(0)
     };

@@ -6,7 +6,7 @@ use uwasa_sim_scenario::{Datacenter, Degradation, FaultKind, NodeIndex, Scenario
 use crate::net::cells::Cells;
 
 /// More groups make no readable picture.
-const GROUPS_MAX: usize = 4;
+pub(super) const GROUPS_MAX: usize = 4;
 
 /// The senders and the receivers of a cut, or of a loss of 100 %.
 pub(super) const fn cut_ends(kind: &FaultKind) -> Option<[&Option<Vec<NodeIndex>>; 2]> {

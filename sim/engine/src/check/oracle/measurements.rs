@@ -1,6 +1,7 @@
 //! What the oracle has measured at the end of a run. Plain data.
 
 use serde::Serialize;
+use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 /// The recovery after the last fault, and the cluster size over time.
@@ -29,6 +30,13 @@ impl Aftermath {
 pub struct Membership {
     /// For each event, its spread among the nodes that its sender could reach; `None`: those were all.
     pub reachable: Vec<Option<Replies>>,
+    /// For each event, its sender; `None`: that is no member.
+    pub senders: Vec<Option<NodeIndex>>,
+    /// For each event, whether only a cut kept it from the nodes that lacked it at the end. Empty without cuts.
+    pub held_back: Vec<bool>,
+    /// Verdicts against a live member that was reachable again, after a last ping or ack that a cut had dropped. They are no
+    /// false positives.
+    pub late_verdicts: u64,
     /// Each member that was declared failed while it was live, with the number of nodes that did so.
     pub accused: Vec<(NodeIndex, u32)>,
     /// How often a live member was declared failed and came back.
@@ -81,16 +89,45 @@ pub struct Split {
     pub healed: Option<Nanos>,
     /// The members of each part at the start, the largest first.
     pub sizes: Vec<u32>,
-    /// The false positives within a part, until the merge.
-    pub dropped: usize,
+    /// Of all parts together.
+    pub progress: Progress,
+    /// The parts that it had last; empty if they are more than four.
+    pub sides: Vec<Side>,
     /// False if it has ended because only one part had live nodes left, so that nothing merges.
     pub has_sides: bool,
+    /// From the start until at most 1 % of the pairs across the parts are listed as alive. Gossip misses a few, which then wait
+    /// for push/pull.
+    pub mostly_detected: Option<Nanos>,
+}
+
+/// One part of a [`Split`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Side {
+    pub hosts: NodeSet,
+    /// The lowest of them.
+    pub first: NodeIndex,
+    pub progress: Progress,
+}
+
+/// How the nodes of one side, or of all sides, have dealt with a split.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// The false positives within a part, until the merge.
+    pub dropped: usize,
     /// From the start until no live node lists one of another part as alive.
     pub detected: Option<Nanos>,
-    /// The same until at most 1 % of those pairs do. Gossip misses a few, which then wait for push/pull.
-    pub mostly_detected: Option<Nanos>,
+    /// At the repair or the end of the run: the pairs across the parts that were no longer listed as alive, and all such pairs.
+    /// `None`: there never was a pair.
+    pub noticed: Option<[u64; 2]>,
     /// From the healing until every live node lists all live ones of the other parts as alive, and that is stable.
     pub merged: Option<Nanos>,
+}
+
+impl Progress {
+    /// [`Self::noticed`] in percent. It is rounded down to a tenth, so that only all pairs make 100 %.
+    pub fn noticed_percent(&self) -> Option<f64> {
+        self.noticed.map(|[noticed, pairs]| (1_000 * noticed / pairs) as f64 / 10.0)
+    }
 }
 
 /// How one user event spread.

@@ -84,6 +84,13 @@ impl Reach {
         &self.steady
     }
 
+    /// The part of the audience that was not reached.
+    pub(super) fn lacking(&self) -> NodeSet {
+        let mut lacking = self.audience.clone();
+        self.times.iter().for_each(|(_, node)| _ = lacking.set(*node, false));
+        lacking
+    }
+
     /// How many of the steady nodes were reached.
     #[must_use]
     pub fn steady_heard(&self) -> u32 {

@@ -13,8 +13,12 @@ impl Oracle {
                 .of_reachable()
                 .map(|it| Replies { audience: it.audience(), delays: it.delays() })
         };
+        let sender = |sent: &Sent| self.is_member(sent.from).then_some(sent.from);
         Membership {
+            senders: self.events.sent().iter().map(sender).collect(),
             reachable: self.events.sent().iter().map(reachable).collect(),
+            held_back: std::mem::take(&mut self.held_back.events),
+            late_verdicts: self.late_verdicts.count,
             accused: self.accusations.accused(),
             flaps: self.accusations.flaps,
             member_events,

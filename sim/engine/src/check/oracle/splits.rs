@@ -5,8 +5,9 @@ use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use super::groups::{self, has_dead_links, members_by};
 use super::matrix::{Matrix, NodeSet};
-use super::measurements::{Split, SplitHistory, SplitPoint};
+use super::measurements::{Progress, Split, SplitHistory, SplitPoint};
 use super::recovery::longest_suspicion;
+use super::split_sides;
 use crate::net::cells::Cells;
 use crate::net::topology::Topology;
 
@@ -69,6 +70,11 @@ impl Pairs {
         self.totals[1] = self.totals[1].wrapping_add_signed(2 * others * change);
         self.live[class] = self.live[class].wrapping_add_signed(change);
         self.totals[0] = matrix.live_count();
+    }
+
+    /// The pairs of one class with the other classes, and those of them that are seen.
+    fn across(&self, class: usize) -> [u64; 2] {
+        [self.live[class] * (self.totals[0] - self.live[class]), self.seen[class][1]]
     }
 
     /// Of one class, or of all.
@@ -137,8 +143,12 @@ impl Splits {
     pub(super) fn on_false_verdict(&mut self, observer: NodeIndex, subject: NodeIndex) {
         if let (Some(Pairs { class_of, .. }), Some(split)) =
             (&self.by_part, self.history.splits.last_mut())
+            && class_of[observer as usize] == class_of[subject as usize]
         {
-            split.dropped += usize::from(class_of[observer as usize] == class_of[subject as usize]);
+            split.progress.dropped += 1;
+            if let Some(side) = split.sides.get_mut(class_of[observer as usize]) {
+                side.progress.dropped += 1;
+            }
         }
     }
 
@@ -201,8 +211,8 @@ impl Splits {
             Some(split) if parts.len() < 2 => {
                 // That the last node of a part has stopped is no detection.
                 let earlier = |time: Option<Nanos>| time.filter(|it| split.at + it < at);
-                (split.detected, split.mostly_detected) =
-                    (earlier(split.detected), earlier(split.mostly_detected));
+                (split.progress.detected, split.mostly_detected) =
+                    (earlier(split.progress.detected), earlier(split.mostly_detected));
                 split.healed = Some(at);
                 split.has_sides = self.by_part.take_if(|it| it.totals[1] == 0).is_none();
             }
@@ -210,7 +220,8 @@ impl Splits {
             Some(split) => {
                 // New sides have yet to notice each other.
                 let [_, pairs, seen] = self.by_part.insert(Pairs::count(parts, matrix)).totals;
-                split.detected.take_if(|_| seen > 0);
+                split.sides = split_sides::of_parts(parts, &split.sides);
+                split.progress.detected.take_if(|_| seen > 0);
                 split.mostly_detected.take_if(|_| 100 * seen > pairs);
             }
             None => {
@@ -223,11 +234,10 @@ impl Splits {
                     at,
                     healed: None,
                     sizes,
-                    dropped: 0,
+                    progress: Progress::default(),
+                    sides: split_sides::of_parts(parts, &[]),
                     has_sides: true,
-                    detected: None,
                     mostly_detected: None,
-                    merged: None,
                 });
                 self.by_part = Some(Pairs::count(parts, matrix));
             }
@@ -239,7 +249,7 @@ impl Splits {
         if let (Some(since), Some(split)) =
             (self.merged_since.take(), self.history.splits.last_mut())
         {
-            split.merged = split.healed.map(|healed| since - healed);
+            split.progress.merged = split.healed.map(|healed| since - healed);
             self.by_part = None;
         }
     }
@@ -250,17 +260,22 @@ impl Splits {
         if self.merged_since.is_some_and(|since| now - since >= self.suspicion_max) {
             self.end_merge();
         }
-        if let (Some(Pairs { totals: [_, pairs, seen], .. }), Some(split)) =
-            (&self.by_part, self.history.splits.last_mut())
-        {
+        if let (Some(by_part), Some(split)) = (&self.by_part, self.history.splits.last_mut()) {
+            let ([_, pairs, seen], sides) = (by_part.totals, split.sides.iter_mut().enumerate());
             match split.healed {
                 None => {
-                    let since = |is_so: bool| is_so.then_some(now - split.at);
-                    split.detected = split.detected.or(since(*seen == 0));
-                    split.mostly_detected = split.mostly_detected.or(since(100 * seen <= *pairs));
+                    let (elapsed, all) = (now - split.at, &mut split.progress);
+                    all.detected = all.detected.or((seen == 0).then_some(elapsed));
+                    all.noticed = (pairs > 0).then_some([pairs - seen, pairs]).or(all.noticed);
+                    split.mostly_detected =
+                        split.mostly_detected.or((100 * seen <= pairs).then_some(elapsed));
+                    sides.for_each(|(class, it)| {
+                        it.follow_detection(elapsed, by_part.across(class))
+                    });
                 }
-                Some(_) => {
-                    self.merged_since = (seen == pairs).then(|| self.merged_since.unwrap_or(now))
+                Some(at) => {
+                    self.merged_since = (seen == pairs).then(|| self.merged_since.unwrap_or(now));
+                    sides.for_each(|(class, it)| it.follow_merge(now - at, by_part.across(class)));
                 }
             }
         }

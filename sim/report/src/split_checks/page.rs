@@ -1,0 +1,70 @@
+//! The split checks on the first screen of the page.
+
+use uwasa_sim_base::{counted, grouped};
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::metric_table::LATE_VERDICTS;
+
+use super::{Check, Checks};
+use crate::markup::{Page, escape};
+
+pub(crate) const STYLE: &str = include_str!("../../assets/checks.css");
+
+/// The class and the word of a tag.
+type Tag = (&'static str, &'static str);
+const YES: Tag = ("pass", "yes");
+const NO: Tag = ("miss", "no");
+/// A split that is shorter than its detection is no fault of the cluster.
+const PARTLY: Tag = ("none", "partly");
+const NO_CASE: Tag = ("none", "–");
+
+/// All five checks, also those for which the runs have no case, and then the false positives.
+pub(crate) fn list(page: &mut Page, pool: &PoolSummary<'_>, checks: &Checks) {
+    let most = checks.mostly_noticed.as_ref().filter(|it| it.holds);
+    let most = most.map(|it| format!("99 % of the pairs: {}", it.details));
+    page.raw("<ul class=\"checks\">\n");
+    item(page, &checks.kept, NO, "", None);
+    item(page, &checks.noticed, PARTLY, "", most);
+    item(page, &checks.delivered, NO, "no event was sent during the split", None);
+    item(page, &checks.isolated, NO, "not checked", None);
+    item(page, &checks.merged, NO, "there was no repair", None);
+    false_positives(page, pool);
+    page.raw("</ul>\n");
+}
+
+fn open(page: &mut Page, (class, word): Tag) {
+    page.raw(format_args!("<li><span class=\"tag {class}\">{word}</span><p>"));
+}
+
+fn item(page: &mut Page, check: &Check, otherwise: Tag, no_case: &str, remark: Option<String>) {
+    let (tag, details) = match &check.all {
+        Some(it) => (if it.holds { YES } else { otherwise }, it.details.as_str()),
+        None => (NO_CASE, no_case),
+    };
+    open(page, tag);
+    let (first, rest) = check.name.split_at(1);
+    page.raw(format_args!("<b>{}{}</b>", first.to_uppercase(), escape(rest)));
+    page.raw(format_args!("{}{}\n", if details.is_empty() { "" } else { ": " }, escape(details)));
+    remark.iter().for_each(|it| page.element("small", it));
+    for (name, it) in &check.sides {
+        let details = if it.details.is_empty() { YES.1 } else { &it.details };
+        page.element("small", &format!("{name}: {details}"));
+    }
+    page.raw("</p></li>\n");
+}
+
+fn false_positives(page: &mut Page, pool: &PoolSummary<'_>) {
+    let (count, details) = pool.false_positives().unwrap_or_default();
+    open(page, if count == 0 { ("pass", "none") } else { ("miss", "some") });
+    let noun = if count == 1 { "false positive" } else { "false positives" };
+    page.raw(format_args!("<b>{}</b> {noun} {}\n", grouped(count), escape(&details)));
+    let late = pool.values.iter().map(|it| it.count(LATE_VERDICTS)).max().unwrap_or(0);
+    if late > 0 {
+        let most = if pool.values.len() > 1 { "up to " } else { "" };
+        let late = counted(late, "late verdict");
+        page.element(
+            "small",
+            &format!("not counted: {most}{late}, whose last ping the cut dropped"),
+        );
+    }
+    page.raw("</p></li>\n");
+}
