@@ -3,7 +3,7 @@
 pub(super) mod page;
 mod sides;
 
-use uwasa_sim_base::{counted, seconds, thousands};
+use uwasa_sim_base::{counted, seconds, sorted};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::cut_events::{CutEvent, cut_events};
 use uwasa_sim_engine::results::metric_table::is_repaired;
@@ -138,12 +138,15 @@ fn noticed(all: &[&Progress]) -> Option<Reading> {
     if missed.is_empty() {
         return timed(&times(&mut all.iter().map(|it| it.detected)), "splits");
     }
-    let least = missed.iter().map(|it| it.noticed_percent().unwrap_or(0.0)).fold(100.0, f64::min);
-    let share = format!("{} % of the pairs did", thousands(least, 1));
-    let details = match (all.len(), all.len() - missed.len()) {
-        (1, _) => share,
-        (_, 0) => format!("at least {share}"),
-        (splits, whole) => format!("at least {share}, and all in {whole} of {splits} splits"),
+    let shares = sorted(missed.iter().map(|it| it.noticed_percent().unwrap_or(0.0)));
+    let (least, most) = (shares[0], shares[shares.len() - 1]);
+    let range =
+        if least < most { format!("{least:.1} to {most:.1}") } else { format!("{least:.1}") };
+    let details = match all.len() - missed.len() {
+        0 => format!("{range} % of the pairs did"),
+        whole => {
+            format!("all pairs did in {whole} of {} splits, and {range} % in the others", all.len())
+        }
     };
     Some(Reading { holds: false, details, worst: least })
 }

@@ -11,7 +11,7 @@ use uwasa_sim_engine::results::metric_table::{
 };
 use uwasa_sim_engine::results::metrics::impact::{self, Impact, LostLock};
 use uwasa_sim_engine::results::metrics::{
-    CoordinateSample, Departure, EventSpread, QuerySpread, Replies, SeedResult, Totals,
+    CoordinateSample, Departure, EventSpread, Membership, QuerySpread, Replies, SeedResult, Totals,
 };
 use uwasa_sim_engine::results::outcome::RequestFigures;
 use uwasa_sim_engine::results::{PoolSummary, analytic};
@@ -149,7 +149,8 @@ fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
             subject: &it.subject,
         })),
         events: Vec::from_iter(result.events.iter().enumerate().map(|(at, it)| {
-            event(it, pool.memberships[index].reachable.get(at).and_then(Option::as_ref))
+            let Membership { reachable, held_back, .. } = &pool.memberships[index];
+            event(it, reachable.get(at).and_then(Option::as_ref), held_back.get(at) == Some(&true))
         })),
         queries [if !result.queries.is_empty()]: Vec::from_iter(result.queries.iter().map(query)),
         departures: Vec::from_iter(result.departures.iter().map(departure)),
@@ -182,7 +183,7 @@ fn model(facts: &Facts) -> Option<impl Serialize> {
     })
 }
 
-fn event(event: &EventSpread, reachable: Option<&Replies>) -> impl Serialize {
+fn event(event: &EventSpread, reachable: Option<&Replies>, is_held_back: bool) -> impl Serialize {
     let time = |permille| reached(&event.delays, event.audience, permille).map(seconds);
     object! {
         name: &event.name,
@@ -195,6 +196,7 @@ fn event(event: &EventSpread, reachable: Option<&Replies>) -> impl Serialize {
             delivered: it.delays.len(),
             t100_s: reached(&it.delays, it.audience, 1_000).map(seconds),
         }),
+        held_back [if is_held_back]: true,
         by_push_pull: event.by_push_pull,
         packets_per_node: event.packets_per_node,
         t50_s: time(500),

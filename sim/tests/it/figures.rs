@@ -58,7 +58,7 @@ fn a_split_that_heals_undetected_counts_as_the_worst() {
 fn equal_events_do_not_share_deliveries_across_a_cut() {
     let work = "work = [{ at = '30s', event = 'e', every = '1s', count = 20 }]";
     let said = shown(60, 1, &format!("fault = [{{ at = '1s', {HALVES} }}]\n{work}"));
-    has(&said, &["event e 20 sent, 20 lost"]);
+    has(&said, &["event e 20 sent, 0 lost; 20 still held back by a cut"]);
 }
 
 #[test]

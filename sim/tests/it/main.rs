@@ -49,6 +49,7 @@ mod server_history;
 #[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod server_mutants;
 mod servers;
+mod split_reports;
 mod splits;
 mod storms;
 mod swarm;

@@ -29,7 +29,7 @@ A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1.
   table.md       the main figures
   held.svg       the share of seeds that met the expectations: lines for one axis, a heat map for more; also as PNG
   times.svg      for one axis, the main times; also as PNG
-  map-FIGURE.svg for each --map, the worst seed at every point; also as PNG, and in table.md
+  map-FIGURE.svg for each --map, the worst seed at every point; also as PNG. The maps are printed instead of the table
 
 Exit codes:
   0  done; expectations may have been missed: the table counts them

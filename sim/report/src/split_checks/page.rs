@@ -4,7 +4,7 @@ use uwasa_sim_base::{counted, grouped};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::LATE_VERDICTS;
 
-use super::{Check, Checks};
+use super::{Check, Checks, Reading};
 use crate::markup::{Page, escape};
 
 pub(crate) const STYLE: &str = include_str!("../../assets/checks.css");
@@ -45,9 +45,14 @@ fn item(page: &mut Page, check: &Check, otherwise: Tag, no_case: &str, remark: O
     page.raw(format_args!("<b>{}{}</b>", first.to_uppercase(), escape(rest)));
     page.raw(format_args!("{}{}\n", if details.is_empty() { "" } else { ": " }, escape(details)));
     remark.iter().for_each(|it| page.element("small", it));
-    for (name, it) in &check.sides {
-        let details = if it.details.is_empty() { YES.1 } else { &it.details };
-        page.element("small", &format!("{name}: {details}"));
+    if !check.sides.is_empty() {
+        let side = |(name, it): &(String, Reading)| {
+            format!("{name}: {}", if it.details.is_empty() { YES.1 } else { &it.details })
+        };
+        page.element(
+            "small class=\"sides\"",
+            &Vec::from_iter(check.sides.iter().map(side)).join(" · "),
+        );
     }
     page.raw("</p></li>\n");
 }

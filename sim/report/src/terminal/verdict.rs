@@ -3,6 +3,8 @@
 use uwasa_sim_base::counted;
 use uwasa_sim_engine::results::Summary;
 
+use crate::events::sendings;
+
 /// Of all scenarios of a command.
 #[derive(Default)]
 pub struct Verdict {
@@ -12,6 +14,7 @@ pub struct Verdict {
     violated: usize,
     undecided: usize,
     lost_events: usize,
+    held_back: usize,
 }
 
 impl Verdict {
@@ -19,7 +22,10 @@ impl Verdict {
         for pool in &summary.datacenters {
             self.expectations += pool.outcome.expects.len();
             self.missed += pool.outcome.expects.iter().filter(|it| !it.met).count();
-            self.lost_events += pool.outcome.events.iter().map(|it| it.t100.never).sum::<usize>();
+            for it in sendings(pool) {
+                self.lost_events += usize::from(it.time(1_000).is_none());
+                self.held_back += usize::from(it.is_held_back);
+            }
         }
         let root = summary.root();
         self.violated += root.outcome.invariants.iter().filter(|it| it.fail > 0).count();
@@ -50,6 +56,10 @@ impl Verdict {
         parts.extend((self.undecided > 0).then(|| format!("{} undecided", self.undecided)));
         parts.extend(
             (self.lost_events > 0).then(|| format!("{} lost", counted(self.lost_events, "event"))),
+        );
+        parts.extend(
+            (self.held_back > 0)
+                .then(|| format!("{} held back by a cut", counted(self.held_back, "event"))),
         );
         parts.extend(snapshot_differs.then(|| "the snapshot differs".into()));
         format!("verdict: {} ({})", if has_failed { "FAIL" } else { "PASS" }, parts.join(", "))

@@ -206,11 +206,11 @@ impl Map {
         for first in (0..self.cells.len()).step_by(group) {
             if let Some((index, cell)) = self.worst(first..first + group) {
                 let place =
-                    axes.point(index).0.into_iter().map(|(key, value)| format!("{key} {value}"));
+                    axes.point(index).0.into_iter().map(|(key, value)| format!("{key}: {value}"));
                 text += &format!(
-                    "- Worst: {} with {}.\n",
+                    "- Worst: {} ({})\n",
                     self.words(cell.worst),
-                    Vec::from_iter(place).join(", ")
+                    Vec::from_iter(place).join("; ")
                 );
             }
         }

@@ -117,7 +117,7 @@ impl Store {
     }
 
     /// Writes results and tables of a sweep whose units are all finished: `lines` are their rows in order, and `seen` gets
-    /// each. Returns the summary table.
+    /// each. Returns the maps if there are any, or else the summary table.
     pub(crate) fn complete(
         mut self,
         lines: impl Iterator<Item = Result<(usize, String), SweepError>>,
@@ -139,9 +139,11 @@ impl Store {
             seen(parsed);
         }
         csv.write(tables.end_point())?;
-        let table = tables.markdown();
+        let (table, maps) = (tables.markdown(), tables.maps_markdown());
         let mut markdown = Draft::new(&self.dir, MARKDOWN)?;
         markdown.write(&table)?;
+        markdown.write(&maps)?;
+        let table = maps.strip_prefix('\n').map_or(table, str::to_owned);
         let mut drafts = vec![results, csv, markdown];
         let pictures = super::charts::files(&self.manifest, &tables);
         for (name, bytes) in

@@ -141,7 +141,7 @@ impl<'a> Tables<'a> {
         }
     }
 
-    /// The text of `table.md`.
+    /// The text of `table.md` up to the maps.
     pub(super) fn markdown(&self) -> String {
         let note = "Times are in seconds: the median (90th percentile) over all events, crashes, leaves or lost leaders of all seeds; `never` if \
             that share was not reached. `held`: runs that met every expectation. `false positives`: verdicts that a live, \
@@ -167,10 +167,13 @@ impl<'a> Tables<'a> {
             let heads = first.cells.iter().map(|(head, _)| head.as_str()).collect();
             text += &format!("\n{}\n{ROUTES_LEGEND}\n", self.table(&self.routes, heads));
         }
-        for map in self.maps.iter().filter(|it| it.problem().is_none()) {
-            text += &map.markdown(&self.axes, self.manifest.seeds.len());
-        }
         text
+    }
+
+    /// The end of `table.md`: the figures that were asked for as maps.
+    pub(super) fn maps_markdown(&self) -> String {
+        let maps = self.maps.iter().filter(|it| it.problem().is_none());
+        maps.map(|it| it.markdown(&self.axes, self.manifest.seeds.len())).collect()
     }
 
     /// The axes of the grid, and those of the columns `heads` that some row has.
