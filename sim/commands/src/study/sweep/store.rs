@@ -14,6 +14,7 @@ use uwasa_platform::fs as disk;
 use uwasa_sim_base::{folder, input};
 
 use super::SweepError;
+use super::maps::{Drawing, Map};
 use super::places::{Place, Places};
 use super::plan::{Manifest, SCHEMA};
 use super::row::Line;
@@ -116,15 +117,16 @@ impl Store {
     }
 
     /// Writes results and tables of a sweep whose units are all finished: `lines` are their rows in order, and `seen` gets
-    /// each. Returns the summary table.
+    /// each. Returns the maps if there are any, or else the summary table.
     pub(crate) fn complete(
         mut self,
         lines: impl Iterator<Item = Result<(usize, String), SweepError>>,
+        drawing: &Drawing,
         mut seen: impl FnMut(Line),
     ) -> Result<String, SweepError> {
         self.journal = None;
         let (mut results, mut csv) = (Draft::new(&self.dir, RESULTS)?, Draft::new(&self.dir, CSV)?);
-        let mut tables = Tables::new(&self.manifest);
+        let mut tables = Tables::new(&self.manifest, drawing);
         csv.write(tables.head())?;
         for line in lines {
             let (unit, line) = line?;
@@ -137,11 +139,13 @@ impl Store {
             seen(parsed);
         }
         csv.write(tables.end_point())?;
-        let table = tables.markdown();
+        let (table, maps) = (tables.markdown(), tables.maps_markdown());
         let mut markdown = Draft::new(&self.dir, MARKDOWN)?;
         markdown.write(&table)?;
+        markdown.write(&maps)?;
+        let table = maps.strip_prefix('\n').map_or(table, str::to_owned);
         let mut drafts = vec![results, csv, markdown];
-        let pictures = super::charts::files(&self.manifest, &tables.scores);
+        let pictures = super::charts::files(&self.manifest, &tables);
         for (name, bytes) in
             pictures.map_err(|it| SweepError::disk(&self.dir, std::io::Error::other(it)))?
         {
@@ -153,11 +157,13 @@ impl Store {
         for draft in drafts {
             draft.replace()?;
         }
+        let unknown = Vec::from_iter(tables.maps.iter().filter_map(Map::problem));
         match fs::remove_file(self.dir.join(JOURNAL)) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 Err(SweepError::disk(&self.dir.join(JOURNAL), error))
             }
-            Ok(()) | Err(_) => Ok(table),
+            Ok(()) | Err(_) if unknown.is_empty() => Ok(table),
+            Ok(()) | Err(_) => Err(SweepError::Input(unknown)),
         }
     }
 }
