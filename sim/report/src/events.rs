@@ -28,10 +28,13 @@ pub(super) fn sendings<'a>(pool: &'a PoolSummary<'_>) -> Vec<Sending<'a>> {
     let mut all = Vec::new();
     for (result, membership) in pool.results.iter().zip(&pool.memberships) {
         for (index, event) in result.events.iter().enumerate() {
-            all.push(Sending {
-                event,
-                is_held_back: membership.held_back.get(index) == Some(&true),
-            });
+            // An event that did not cross while the network was whole is lost, whichever cut comes later.
+            let mut repairs =
+                membership.splits.iter().flat_map(|it| it.cuts.iter().skip(1).step_by(2));
+            let could_cross =
+                repairs.any(|at| (event.sent_at..pool.scenario.duration).contains(at));
+            let is_held_back = !could_cross && membership.held_back.get(index) == Some(&true);
+            all.push(Sending { event, is_held_back });
         }
     }
     all

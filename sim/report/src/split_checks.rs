@@ -60,6 +60,10 @@ impl Checks {
         let splits = Some(splits(pool)).filter(|it| !it.is_empty())?;
         let repaired =
             Vec::from_iter(splits.iter().copied().filter(|it| is_repaired(it, pool.scenario)));
+        // A side that has crashed cannot notice anything.
+        let noticeable = Vec::from_iter(
+            splits.iter().copied().filter(|it| it.has_sides || it.progress.detected.is_some()),
+        );
         let sides = Sides::of(pool.scenario, &splits);
         let check = |name, splits: &[&Split], read: fn(&[&Progress]) -> Option<Reading>| Check {
             name,
@@ -72,7 +76,7 @@ impl Checks {
         let isolation = isolation.filter(|it| it.pass + it.fail > 0);
         Some(Self {
             kept: check("each side kept its members", &splits, kept),
-            noticed: check("each side noticed the other's absence", &splits, noticed),
+            noticed: check("each side noticed the other's absence", &noticeable, noticed),
             mostly_noticed: timed(&most, "splits")
                 .filter(|it| worst(&detection) > FACTOR * it.worst),
             detection,

@@ -81,7 +81,7 @@ fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String], style: Style) -> Vec<S
     lines.extend(event_names(pool, style));
     lines.extend(query_lines(pool));
     lines.extend(splits::lines(pool));
-    lines.extend(late_verdicts(pool, style));
+    lines.extend(late_verdicts(pool));
     lines.extend(other_metrics(pool, style));
     lines.extend(notes(outcome));
     lines.push(String::new());
@@ -304,10 +304,14 @@ fn all_departures(pool: &PoolSummary<'_>) -> Vec<String> {
 }
 
 /// `None` if no seed has any.
-fn late_verdicts(pool: &PoolSummary<'_>, style: Style) -> Option<String> {
-    pool.values.iter().find(|it| it.count(LATE_VERDICTS) > 0)?;
-    let count = value(pool, LATE_VERDICTS, "", style)?;
-    Some(row(LATE_VERDICTS.label, format!("{count}, not false: the cut dropped their last ping")))
+fn late_verdicts(pool: &PoolSummary<'_>) -> Option<String> {
+    let most = pool.values.iter().map(|it| it.count(LATE_VERDICTS)).max().filter(|it| *it > 0)?;
+    let (most, seed) =
+        (grouped(most), if pool.values.len() > 1 { " in the worst seed" } else { "" });
+    Some(row(
+        LATE_VERDICTS.label,
+        format!("{most}{seed}, not false: the cut dropped their last ping"),
+    ))
 }
 
 /// The median of a metric, with its unit and `words`. People also get the range.

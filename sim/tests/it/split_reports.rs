@@ -131,6 +131,28 @@ fn an_event_that_lacks_on_its_own_side_or_has_died_with_it_is_lost() {
     }
 }
 
+#[test]
+fn a_second_cut_does_not_excuse_an_event_that_failed_to_cross_after_the_first() {
+    let it = report(
+        "second-cut",
+        "nodes = 10\nduration = '30s'\nconfig.push_pull_interval = '1h'\n\
+         work = [{ at = '2s', event = 'e', from = 'host1' }]\n\
+         fault = [{ at = '1s', for = '4s', partition = 'host10' }, { at = '29s', partition = 'host10' }]",
+    );
+    has(&it.said, &["1 sent, 1 lost"]);
+    has(&it.first_screen, &["<b>1 event</b> had not reached all live nodes"]);
+}
+
+#[test]
+fn a_side_that_has_crashed_is_not_blamed_for_not_noticing() {
+    let it = report(
+        "crashed-side",
+        "nodes = 20\nduration = '40s'\n\
+         fault = [{ at = '5s', partition = 'host1..host3' }, { at = '6s', crash = 'host1..host3' }]",
+    );
+    assert!(!it.said.contains("% of the pairs did"), "{}", it.said);
+}
+
 const TWO_QUERIES: &str = "nodes = 9\nduration = '20s'\n\
     fault = [{ at = '1s', cut = { from = 'host7..host9', to = 'host1' } }]\n\
     work = [{ at = '2s', query = 'plain', from = 'host1' },\n\

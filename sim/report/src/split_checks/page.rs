@@ -5,6 +5,7 @@ use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::LATE_VERDICTS;
 
 use super::{Check, Checks, Reading};
+use crate::events::sendings;
 use crate::markup::{Page, escape};
 
 pub(crate) const STYLE: &str = include_str!("../../assets/checks.css");
@@ -23,11 +24,12 @@ pub(crate) fn list(page: &mut Page, pool: &PoolSummary<'_>, checks: &Checks) {
     let most = most.map(|it| format!("99 % of the pairs: {}", it.details));
     page.raw("<ul class=\"checks\">\n");
     item(page, &checks.kept, NO, "", None);
-    item(page, &checks.noticed, PARTLY, "", most);
+    item(page, &checks.noticed, PARTLY, "one side has not survived", most);
     item(page, &checks.delivered, NO, "no event was sent during the split", None);
     item(page, &checks.isolated, NO, "not checked", None);
     item(page, &checks.merged, NO, "there was no repair", None);
     false_positives(page, pool);
+    lost_events(page, pool);
     page.raw("</ul>\n");
 }
 
@@ -55,6 +57,18 @@ fn item(page: &mut Page, check: &Check, otherwise: Tag, no_case: &str, remark: O
         );
     }
     page.raw("</p></li>\n");
+}
+
+/// The checks above say only whether an event has reached its own side.
+fn lost_events(page: &mut Page, pool: &PoolSummary<'_>) {
+    let lost = sendings(pool).iter().filter(|it| it.time(1_000).is_none()).count();
+    if lost > 0 {
+        open(page, ("miss", "some"));
+        let lost = counted(lost, "event");
+        page.raw(format_args!(
+            "<b>{lost}</b> had not reached all live nodes at the end</p></li>\n"
+        ));
+    }
 }
 
 fn false_positives(page: &mut Page, pool: &PoolSummary<'_>) {

@@ -60,8 +60,10 @@ pub(super) fn files(
     let heat = |cells| Heat { rows: rows.clone(), columns: last.values.clone(), cells };
     let mut files = Vec::new();
     for map in maps.iter().filter(|it| it.problem().is_none()) {
-        let subtitle =
-            format!("{}. Each cell has its worst; darker orange is worse.", plot.subtitle);
+        let subtitle = format!(
+            "{}. Each cell shows its worst seed. Darker: worse; purple: never.",
+            plot.subtitle
+        );
         let plot = Plot { stem: map.stem(), title: map.title(), subtitle, ..plot.clone() };
         files.extend(plot.heat_files(heat(map.heat()))?);
     }

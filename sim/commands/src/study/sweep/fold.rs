@@ -23,6 +23,9 @@ fn parts(lines: &[&str], axes: usize, width: usize) -> Vec<String> {
     };
     // The second line is the rule below the headings.
     let rows = Vec::from_iter(lines[..1].iter().chain(&lines[2..]).map(cells));
+    if rows.iter().any(|it| it.len() != rows[0].len()) {
+        return vec![lines.join("\n")];
+    }
     let named = rows[0].iter().enumerate().find_map(|(at, it)| match it.as_str() {
         RUNS => Some(at),
         ZONE | ROUTE => Some(at + 1),
@@ -63,5 +66,12 @@ mod tests {
             "A note.",
         ];
         assert_eq!(fold(&text, 1, 22), folded);
+    }
+
+    #[test]
+    fn a_line_break_in_a_value_does_not_split_its_row() {
+        let table = [["sides", "runs", "held"], ["[1,\n2]", "4", "3"]];
+        let text = aligned(&table.map(|it| it.map(String::from).to_vec()));
+        assert!(fold(&text, 1, 20).contains(&"| [1, 2] |    3 |".to_owned()), "{text}");
     }
 }

@@ -20,7 +20,7 @@ impl FromStr for Label {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once('=').map(|(key, text)| (key.trim(), text.trim())) {
             Some((key, text)) if !key.is_empty() && !text.is_empty() => {
-                Ok(Self { key: key.into(), text: text.into() })
+                Ok(Self { key: key.into(), text: text.replace(char::is_control, " ") })
             }
             _ => Err("write key=text, as in 'network.loss=packet loss'".into()),
         }

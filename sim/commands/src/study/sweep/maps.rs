@@ -23,7 +23,7 @@ const TITLES: [(&str, &str); 7] = [
     (SPLIT_DETECTED.key, "Time until the sides have declared each other failed"),
     (SPLIT_NOTICED.key, "Pairs across the cut that noticed it"),
     (RECOVERY.key, RECOVERY.label),
-    (FALSE_FAILURES.key, FALSE_FAILURES.label),
+    (FALSE_FAILURES.key, "False positives, without late verdicts"),
 ];
 
 /// What a user has asked of the pictures. It is no part of the manifest, so a finished sweep can be drawn again in another way.
@@ -127,7 +127,7 @@ impl Map {
         let advice = choices(&self.name, &Vec::from_iter(self.others.iter().map(String::as_str)));
         self.kind.is_none().then(|| {
             format!(
-                "--map {}: no run has this figure. The results are kept, so a corrected command runs nothing again: {advice}",
+                "--map {}: no run has this figure: {advice}. The results are kept, so drawing another figure takes no time",
                 self.name
             )
         })

@@ -286,7 +286,10 @@ pub(super) fn aligned(table: &[Vec<String>]) -> String {
     let mut text = String::new();
     for (index, line) in table.iter().enumerate() {
         for (cell, width) in line.iter().zip(&widths) {
-            text.push_str(&format!("| {:>width$} ", cell.replace('|', "\\|")));
+            text.push_str(&format!(
+                "| {:>width$} ",
+                cell.replace('|', "\\|").replace(char::is_control, " ")
+            ));
         }
         text.push_str("|\n");
         if index == 0 {
