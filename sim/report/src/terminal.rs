@@ -254,7 +254,7 @@ fn key_figures(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
     let found =
         pool.false_positives().map(|(count, details)| format!("{} {details}", grouped(count)));
     lines.push(row("false positives", found.unwrap_or_else(|| "0".into())));
-    lines.extend(late_verdicts(pool, style));
+    lines.extend(late_verdicts(pool));
     lines.extend(value(pool, BYTE_RATE, " sent", style).map(|it| row("bytes per node", it)));
     lines.extend(other_metrics(pool, style));
     lines.extend(is_full.then(|| row("engine events", grouped(outcome.engine_events))));
@@ -307,7 +307,7 @@ fn all_departures(pool: &PoolSummary<'_>) -> Vec<String> {
 fn late_verdicts(pool: &PoolSummary<'_>) -> Option<String> {
     let most = pool.values.iter().map(|it| it.count(LATE_VERDICTS)).max().filter(|it| *it > 0)?;
     let (most, seed) =
-        (grouped(most), if pool.values.len() > 1 { " in the worst seed" } else { "" });
+        (grouped(most as u64), if pool.values.len() > 1 { " in the worst seed" } else { "" });
     Some(row(
         LATE_VERDICTS.label,
         format!("{most}{seed}, not false: the cut dropped their last ping"),
