@@ -116,7 +116,8 @@ fn a_total_loss_is_a_cut() {
 fn events_must_follow_the_paths_of_a_ring() {
     let ring = format!("fault = [{{ at = '1s', partition = {{ ring = 1 }} }}]\n{EVENTS}");
     assert!(!shown(400, 1, &ring).contains("FAIL"));
-    let mutant = format!("config.mutant = 'push_pull_ignored'\n{ring}");
+    // With its search, gossip alone would follow the ring.
+    let mutant = format!("config.mutant = 'push_pull_ignored'\nconfig.ring_gossip = false\n{ring}");
     has(&shown(400, 1, &mutant), &["never received event"]);
 }
 
