@@ -6,12 +6,14 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::config::Config;
-pub use crate::config::rule_table::{Correction, Release, Rule, as_released, corrected_by};
+pub use crate::config::rule_table::{
+    Correction, Release, Rule, are_since, as_released, corrected_by,
+};
 pub use crate::config::state_rules::{RULES, added_rules, later_rules};
-use crate::io::{Cx, Outbox};
+use crate::io::{Cx, Outbox, StreamId};
 use crate::node::Node;
-pub use crate::node::message::MESSAGE_BYTES_MAX;
-use crate::pool::Pool;
+pub use crate::node::message::{MESSAGE_BYTES_MAX, fits_datagram};
+use crate::pool::{NodeId, Pool};
 use crate::recording::Recorder;
 use crate::sampler::Sampler;
 pub use crate::snapshot::past::{Past, write_claim};
@@ -60,19 +62,27 @@ pub fn embedded(mut config: Config) -> Config {
     config
 }
 
-/// Whether an application message of `len` bytes goes in a datagram. Members of 0.1.4 expect at most 1,024.
-#[must_use]
-pub fn fits_datagram(config: &Config, from: &str, to: &str, len: usize) -> bool {
-    len <= config.message_bytes_max(from, to).min(1_024)
+/// Sends an application message of up to [`MESSAGE_BYTES_MAX`]. The payload is dropped when it has left in a datagram, when its
+/// receiver has taken it from a stream, or when it is given up.
+pub fn send_message(node: &mut Node, to: &str, payload: Bytes, cx: &mut Cx<'_>) {
+    node.send_application_message(to, payload, cx);
 }
 
-/// Sends an application message of up to [`MESSAGE_BYTES_MAX`]. The payload is dropped when it is sent or lost.
-pub fn send_message(node: &mut Node, to: &str, payload: Bytes, cx: &mut Cx<'_>) {
-    if fits_datagram(node.config(), cx.pool.name(node.id()), to, payload.len()) {
-        node.send_to_member(to, &payload, cx);
-    } else {
-        node.send_bulk(to, payload, cx);
-    }
+/// The receiver, if the node has dialed this stream to send application messages. Such a transfer may take any time, so the driver
+/// sets it no limit, and calls [`transfer_progressed`] instead.
+#[must_use]
+pub fn transfer_to(node: &Node, id: StreamId) -> Option<NodeId> {
+    node.transfer_to(id)
+}
+
+/// The network has taken more bytes of a transfer. This moves the node's deadline, and has no other effect.
+pub fn transfer_progressed(node: &mut Node, id: StreamId, cx: &Cx<'_>) {
+    node.transfer_progressed(id, cx);
+}
+
+/// Says whether the application lacks room for further messages. While it does, those on streams are left with their senders.
+pub fn set_application_busy(outbox: &mut Outbox, is_busy: bool) {
+    outbox.is_application_busy = is_busy;
 }
 
 /// How long the leave of an embedded member waits for its flush.

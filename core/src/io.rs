@@ -188,6 +188,8 @@ pub struct Outbox {
     /// What those who listen have not taken yet.
     notes: Option<VecDeque<Note>>,
     messages: Option<VecDeque<Message>>,
+    /// The application has no room for the messages of another stream.
+    pub(crate) is_application_busy: bool,
 }
 
 /// A message from the application of another member.

@@ -195,6 +195,15 @@ pub enum Note {
         /// Its Lamport time.
         ltime: u64,
     },
+    /// A stream with application messages has failed. They are sent again.
+    #[doc(hidden)]
+    MessagesDelayed { to: Box<str>, failure: JoinFailure },
+    /// Application messages are not sent again. Without a failure, the member is no longer listed, or this node stops.
+    #[doc(hidden)]
+    MessagesGivenUp { to: Box<str>, count: usize, failure: Option<JoinFailure> },
+    /// The application is too far behind to take the messages of a stream.
+    #[doc(hidden)]
+    MessagesRefused { from: Box<str> },
     /// A key operation ends.
     Unanswered {
         /// The live members that have not responded.

@@ -170,8 +170,9 @@ impl<'a> Context<'a> {
         Ok(())
     }
 
-    /// Sends an [`Event::Message`] to one member: up to 1,024 bytes in a datagram, and more over TCP. It may be lost, duplicated,
-    /// delayed or overtaken, but never arrives in part.
+    /// Sends an [`Event::Message`] to one member. It arrives if both keep running and can reach each other, except that the network
+    /// can lose one of up to 1,024 bytes, which may go in a datagram. It may be duplicated, delayed or overtaken, but never arrives
+    /// in part. A message that is given up is logged.
     ///
     /// # Errors
     /// [`Error::UnknownMember`], [`Error::TooLarge`] above 4 MiB, or [`Error::Busy`] if more than 16 MiB would wait for that

@@ -55,7 +55,7 @@ pub enum Event {
     Response(u64, Response),
     /// That query has timed out, all members that it names have responded, or it could not be sent. No response follows.
     QueryEnded(u64),
-    /// The reader was too slow, and has missed events. These are the current members, in any status.
+    /// The reader was too slow, and has missed events other than messages. These are the current members, in any status.
     Lagged(Vec<Member>),
     /// A member with `Builder::announce_restarts` has a new process, whether or not its absence was noticed. This follows its
     /// `Joined` or `Updated`. While old gossip goes round, it can repeat.

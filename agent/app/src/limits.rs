@@ -117,10 +117,8 @@ impl Limits<'_> {
     ) -> Result<Bytes, Error> {
         known.ok_or_else(|| Error::UnknownMember(to.into()))?;
         check("message", payload.len(), MESSAGE_BYTES_MAX)?;
-        if fits_datagram(self.config, self.name, to, payload.len()) {
-            return Ok(Bytes::copy_from_slice(payload));
-        }
-        self.budget.charge(to, payload, waker)
+        let is_short = fits_datagram(self.config, self.name, to, payload.len());
+        self.budget.charge(to, payload, is_short, waker)
     }
 
     /// Adds the tag that tells restarts, and returns all encoded.

@@ -63,6 +63,7 @@ impl<A: Application> App<A> {
         state_file: PathBuf,
         lock: Option<File>,
     ) -> Self {
+        events.never_miss_messages();
         let ((calls, of_calls), (drain, drains)) = (mpsc::channel(CALLS), mpsc::channel(1));
         (runtime.budget, runtime.boot, node.drain) =
             (node.budget.clone(), node.boot.clone(), Some(drain));

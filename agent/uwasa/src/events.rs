@@ -2,20 +2,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::SystemTime;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::coop;
 use uwasa_app::boots::Boots;
-use uwasa_app::budget::BYTES_MAX;
 use uwasa_app::runtime::View;
 use uwasa_app::{Event, Member};
 use uwasa_core::io::Message;
 use uwasa_core::pool::Pool;
 use uwasa_driver::driver::Listener;
 
-/// Events that may wait for one reader.
-const CAPACITY: usize = 4_096;
+use crate::reader::Reader;
 
 /// One lock covers members and queues, so that a new queue continues exactly where its list of members ends.
 #[derive(Debug, Default)]
@@ -24,33 +22,16 @@ pub(crate) struct Hub(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     members: BTreeMap<String, Member>,
-    readers: Vec<Reader>,
+    readers: BTreeMap<u64, Reader>,
+    /// The key of the latest reader.
+    subscriptions: u64,
     boots: Boots,
     has_stopped: bool,
 }
 
-/// An event, and a message's share of its reader's memory.
-type Queued = (Event, Option<OwnedSemaphorePermit>);
-
-#[derive(Debug)]
-struct Reader {
-    queue: mpsc::Sender<Queued>,
-    bytes: Arc<Semaphore>,
-}
-
-impl Reader {
-    /// False if it has lagged or gone. A message beyond its memory is dropped: unlike other events, those may be lost.
-    fn push(&self, event: &Event) -> bool {
-        let mut permit = None;
-        if let Event::Message { payload, .. } = event {
-            let bytes = u32::try_from(payload.len()).unwrap_or(u32::MAX);
-            permit = Arc::clone(&self.bytes).try_acquire_many_owned(bytes).ok();
-            if permit.is_none() {
-                tracing::debug!(target: "uwasa", "Dropping a message of {bytes} bytes for a reader that is 64 MiB behind");
-                return true;
-            }
-        }
-        self.queue.try_send((event.clone(), permit)).is_ok()
+impl State {
+    fn take_wakers(&mut self) -> Vec<Waker> {
+        self.readers.values_mut().filter_map(|it| it.waker.take()).collect()
     }
 }
 
@@ -66,26 +47,29 @@ impl Hub {
         } else if let Some(member) = event.member() {
             state.members.insert(member.name().into(), member.clone());
         }
-        // A full queue is closed. Its reader finds that after the events that it has, and asks for a new one.
-        let restarted = state.boots.observe(event);
-        state
-            .readers
-            .retain(|reader| reader.push(event) && restarted.iter().all(|it| reader.push(it)));
-    }
-
-    /// The members, and a queue of what follows; `None` once the member has stopped.
-    fn open(&self) -> Option<(Vec<Member>, mpsc::Receiver<Queued>)> {
-        let mut state = Some(self.lock()).filter(|it| !it.has_stopped)?;
-        let (sender, queue) = mpsc::channel(CAPACITY);
-        state.readers.retain(|reader| !reader.queue.is_closed());
-        state.readers.push(Reader { queue: sender, bytes: Arc::new(Semaphore::new(BYTES_MAX)) });
-        Some((state.members.values().cloned().collect(), queue))
+        let (restarted, mut missed) = (state.boots.observe(event), Vec::new());
+        for event in [event].into_iter().chain(&restarted) {
+            missed.extend(state.readers.values_mut().filter_map(|it| it.push(event)));
+        }
+        // Wakers and subscribers of the log are foreign code, which may come back for the lock.
+        let wakers = state.take_wakers();
+        drop(state);
+        wakers.into_iter().for_each(Waker::wake);
+        for count in missed {
+            metrics::counter!("uwasa.messages.missed").increment(1);
+            if let (Event::Message { from, .. }, true) = (event, count.is_power_of_two()) {
+                tracing::warn!(target: "uwasa", "A reader that is 64 MiB behind misses a message from {from}. It has missed {count} so far");
+            }
+        }
     }
 
     pub(crate) fn subscribe(self: &Arc<Self>) -> Events {
-        let (mut members, queue) = self.open().unwrap_or_else(|| (Vec::new(), mpsc::channel(1).1));
-        members.retain(Member::is_alive);
-        Events { hub: Arc::clone(self), first: members.into(), queue }
+        let mut state = self.lock();
+        state.subscriptions += 1;
+        let id = state.subscriptions;
+        state.readers.insert(id, Reader::new());
+        let live = state.members.values().filter(|it| it.is_alive() && !state.has_stopped);
+        Events { hub: Arc::clone(self), first: live.cloned().collect(), id }
     }
 }
 
@@ -118,29 +102,53 @@ impl Listener for Publisher {
     fn on_message(&mut self, message: Message) {
         self.0.publish(&Event::of_message(message));
     }
+
+    fn is_busy(&self) -> bool {
+        let state = self.0.lock();
+        let are_all_full = state.readers.values().all(Reader::is_full);
+        state.readers.values().any(|it| it.is_full() && (are_all_full || it.is_reading()))
+    }
 }
 
 impl Drop for Publisher {
     fn drop(&mut self) {
         let mut state = self.0.lock();
-        (state.has_stopped, state.readers) = (true, Vec::new());
+        state.has_stopped = true;
+        let wakers = state.take_wakers();
+        drop(state);
+        wakers.into_iter().for_each(Waker::wake);
     }
 }
 
 /// The events of a member, beginning with an [`Event::Joined`] for each live member.
 ///
-/// It never delays gossip. A reader that is 4,096 events behind gets those, and then [`Event::Lagged`] in place of the rest.
-/// One that is 64 MiB of messages behind misses further messages. It does not keep the member running.
+/// It never delays gossip, and does not keep the member running. A reader that is 4,096 events behind gets those, and then
+/// [`Event::Lagged`] in place of the rest. Messages do not count for that. Their senders wait while a reader is 56 MiB behind, so
+/// drop an `Events` that you do not read. A reader that has stopped for 10 s while another goes on misses messages instead.
 #[derive(Debug)]
 pub struct Events {
     hub: Arc<Hub>,
     first: VecDeque<Member>,
-    queue: mpsc::Receiver<Queued>,
+    /// The key of its reader in the hub.
+    id: u64,
+}
+
+impl Drop for Events {
+    fn drop(&mut self) {
+        // Its queues are freed outside the lock.
+        let reader = self.hub.lock().readers.remove(&self.id);
+        drop(reader);
+    }
 }
 
 impl Events {
     pub(crate) fn queued(&self) -> usize {
-        self.first.len() + self.queue.len()
+        self.first.len() + self.hub.lock().readers.get(&self.id).map_or(0, Reader::len)
+    }
+
+    /// Makes senders wait for this reader, however long it pauses.
+    pub(crate) fn never_miss_messages(&self) {
+        self.hub.lock().readers.entry(self.id).and_modify(|it| it.is_application = true);
     }
 
     /// The next event; `None` once the member has stopped. Cancelling the call loses no event.
@@ -153,10 +161,16 @@ impl Events {
         if let Some(member) = self.first.pop_front() {
             return Poll::Ready(Some(Event::Joined(member)));
         }
-        Poll::Ready(ready!(self.queue.poll_recv(cx)).map(|it| it.0).or_else(|| {
-            let (members, queue) = self.hub.open()?;
-            self.queue = queue;
-            Some(Event::Lagged(members))
-        }))
+        let budget = ready!(coop::poll_proceed(cx));
+        let State { members, readers, has_stopped, .. } = &mut *self.hub.lock();
+        let Some(reader) = readers.get_mut(&self.id) else { return Poll::Ready(None) };
+        let lagged = || (!*has_stopped).then(|| Event::Lagged(members.values().cloned().collect()));
+        let event = reader.pop(lagged);
+        if event.is_none() && !*has_stopped {
+            reader.waker = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        budget.made_progress();
+        Poll::Ready(event)
     }
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant as Clock};
 
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot};
@@ -18,6 +19,8 @@ use crate::{node, state};
 
 /// The most inputs whose stores share one write.
 const BATCH_MAX: usize = 256;
+/// After callbacks have taken this long, gossip gets its turn on the thread.
+const SLICE: Duration = Duration::from_millis(1);
 
 /// It is sent after the effects.
 type Answer = Box<dyn FnOnce() + Send>;
@@ -88,9 +91,13 @@ impl Host {
         self.apply_effects().await?;
         // Who waits, and for how many more events.
         let (mut drains, mut queued) = (Vec::new(), 0_usize);
-        let mut batch = 0;
+        let (mut batch, mut yielded) = (0, Clock::now());
         loop {
             tokio::task::consume_budget().await;
+            if yielded.elapsed() >= SLICE {
+                tokio::task::yield_now().await;
+                yielded = Clock::now();
+            }
             // Inputs that have arrived during one write share the next.
             let is_dirty = self.store.is_some();
             let input = tokio::select! {

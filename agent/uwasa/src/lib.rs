@@ -35,6 +35,7 @@ mod events;
 mod host;
 mod lock;
 mod node;
+mod reader;
 mod seeds;
 mod settings;
 mod state;

@@ -169,8 +169,11 @@ impl Node {
         result.ok().and_then(Result::ok).ok_or(Error::Stopped)?.map(drop).map_err(refusal)
     }
 
-    /// Sends an [`Event::Message`](crate::Event::Message) to one member: up to 1,024 bytes in a datagram, and more over TCP. It may
-    /// be lost, duplicated or overtaken. A `serf` agent drops it. The call waits while 16 MiB wait for that member, or 64 MiB for all.
+    /// Sends an [`Event::Message`](crate::Event::Message) to one member. It arrives if both keep running and can reach each
+    /// other, except that the network can lose one of up to 1,024 bytes, which may go in a datagram. It may be duplicated or
+    /// overtaken, and a `serf` agent drops it. A message that is given up is logged.
+    ///
+    /// The call waits while 16 MiB wait for that member, or 64 MiB for all. So a slow receiver slows its senders.
     ///
     /// # Errors
     /// [`Error::UnknownMember`], or [`Error::TooLarge`] above 4 MiB.
@@ -242,7 +245,7 @@ impl Node {
     ///
     /// Before that it waits up to `flush`: for the application to handle its queued events, and for the broadcasts and messages
     /// that were accepted by then. It returns, and logs, how many are still queued at the end, later ones included. So end your
-    /// own input first. A message that was lost on its way does not count.
+    /// own input first. A message that was given up before is logged, and does not count.
     pub async fn leave_within(&self, flush: Duration) -> usize {
         // The clone keeps the member running if the caller drops its handle.
         let node = self.clone();

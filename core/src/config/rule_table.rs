@@ -96,6 +96,12 @@ impl Correction {
     }
 }
 
+/// Whether these rules cannot be those of an earlier release than this. Serf's are the same in all.
+#[must_use]
+pub fn are_since(rules: &StateRules, release: Release) -> bool {
+    !rules.is_serf() && rules.release >= release
+}
+
 /// These rules with the corrections of a release. Serf's have none.
 #[must_use]
 pub fn as_released(rules: StateRules, release: Release) -> StateRules {

@@ -291,6 +291,7 @@ impl Node {
     fn halt(&mut self, turn: &mut Turn<'_>) {
         self.shut_down = true;
         self.abort_joins(turn);
+        self.abandon_bulk(turn);
         let (serf, _, mut cx) = self.serf(turn);
         serf.stop(&mut cx);
         self.carry_out(turn);

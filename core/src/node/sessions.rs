@@ -105,6 +105,9 @@ pub(crate) struct Streams {
     /// Only embedded members have them, and those make no checkpoints.
     #[serde(skip)]
     pub(super) bulk: Option<Box<super::bulk::Bulk>>,
+    /// When the application's datagrams so far will have left at their allowed rate, in nanoseconds.
+    #[serde(skip)]
+    pub(super) datagrams_paid_at: u64,
 }
 
 impl Streams {

@@ -5,6 +5,8 @@
 
 use core::net::SocketAddr;
 
+use super::bulk::Ending;
+use super::message::BULK_TYPE;
 use super::sessions::{Role, Session};
 use super::{Node, Turn, packet_rules};
 use crate::command::JoinFailure;
@@ -25,6 +27,8 @@ use crate::wire::swim;
 const PUSH_PULLS_MAX: usize = 127;
 /// Bytes of incomplete messages kept over all streams that peers opened.
 const BUFFERED_BYTES_MAX: usize = 256 * 1_024 * 1_024;
+/// So many further bytes renew the deadline of a stream that may carry application messages. A mere trickle does not.
+const PROGRESS_BYTES: usize = 1_024;
 
 impl Node {
     pub(super) fn dial_ping(
@@ -88,7 +92,7 @@ impl Node {
     }
 
     /// Ends a session here. What the stream itself needs (finish or reset) is the caller's business.
-    fn close(&mut self, id: StreamId) -> Option<Role> {
+    pub(super) fn close(&mut self, id: StreamId) -> Option<Role> {
         let session = self.streams.sessions.remove(&id)?;
         self.timers.cancel(session.deadline, TimerKind::Stream(id));
         self.streams.buffered -= session.reader.buffered();
@@ -108,7 +112,7 @@ impl Node {
                 self.note_broken(id, JoinFailure::Closed, None, turn);
                 let Some(role) = self.close(id) else { return };
                 if let Role::Bulk { node } = role {
-                    self.end_bulk(node, turn);
+                    self.end_bulk(node, Ending::Finished, turn);
                 } else if !matches!(role, Role::Closing { .. }) {
                     // It ended before its message was complete.
                     turn.out.stream(id, &StreamAction::Reset);
@@ -151,6 +155,8 @@ impl Node {
         if let Some(role) = self.close(id) {
             turn.out.stream(id, &StreamAction::Reset);
             self.on_session_failed(role, JoinFailure::TimedOut, turn);
+        } else {
+            self.end_rest(id, turn);
         }
     }
 
@@ -191,10 +197,7 @@ impl Node {
                 self.renew_deadline(id);
                 self.send_state(id, true, role.is_join(), turn);
             }
-            Role::Bulk { node } => {
-                self.renew_deadline(id);
-                self.write_bulk(id, node, turn);
-            }
+            Role::Bulk { node } => self.write_bulk(id, node, turn),
             Role::Inbound | Role::Closing { .. } => {}
         }
     }
@@ -205,7 +208,10 @@ impl Node {
     }
 
     fn renew_deadline(&mut self, id: StreamId) {
-        let deadline = self.now + self.config.tcp_timeout;
+        self.set_deadline(id, self.now + self.config.tcp_timeout);
+    }
+
+    pub(super) fn set_deadline(&mut self, id: StreamId, deadline: Instant) {
         if let Some(session) = self.streams.sessions.get_mut(&id) {
             self.timers.cancel(session.deadline, TimerKind::Stream(id));
             session.deadline = deadline;
@@ -214,7 +220,7 @@ impl Node {
     }
 
     /// Wraps and sends what is in the message buffer.
-    fn send_message(&mut self, id: StreamId, initiator: bool, turn: &mut Turn<'_>) {
+    pub(super) fn send_message(&mut self, id: StreamId, initiator: bool, turn: &mut Turn<'_>) {
         let rules = packet_rules(&self.config, &self.sealer);
         let Scratch { message, cache, .. } = &mut *turn.scratch;
         let nonces = self.nonces.as_deref_mut().unwrap_or(&mut self.rng);
@@ -264,6 +270,12 @@ impl Node {
         let read = session.reader.push_cached(bytes, &rules, &mut turn.scratch.cache);
         self.streams.buffered += session.reader.buffered();
         self.streams.buffered -= before;
+        // Encryption hides the type of a message until its end, so this holds for all that peers send.
+        let has_progressed = session.role == Role::Inbound
+            && session.reader.buffered() / PROGRESS_BYTES > before / PROGRESS_BYTES;
+        if has_progressed && turn.out.accepts_messages() {
+            self.renew_deadline(id);
+        }
         let read = match read.transpose() {
             None if self.streams.buffered > BUFFERED_BYTES_MAX => {
                 let (reason, text) = (DropReason::StreamsFull, "too many unfinished messages");
@@ -309,6 +321,10 @@ impl Node {
 
     fn on_stream_message(&mut self, id: StreamId, message: &StreamMessage, turn: &mut Turn<'_>) {
         let Some(role) = self.close(id) else { return };
+        if let Role::Bulk { node } = role {
+            turn.out.stream(id, &StreamAction::Reset);
+            return self.end_bulk(node, self.ending_of(message), turn);
+        }
         let crowded = self.streams.push_pulls_len() >= PUSH_PULLS_MAX;
         let accepted = match (role, message.kind()) {
             (Role::Inbound, MessageType::PushPull) if crowded => {
@@ -319,7 +335,7 @@ impl Node {
             (Role::Inbound, MessageType::PushPull) => {
                 self.on_push_pull_request(id, message.body(), turn)
             }
-            (Role::Inbound, MessageType::User) => self.on_stream_user(message.body(), turn),
+            (Role::Inbound, MessageType::User) => self.on_stream_user(id, message.body(), turn),
             (Role::Ping { seq_no, .. }, MessageType::Ack) => {
                 self.on_stream_ack(seq_no, message.body())
             }
@@ -385,7 +401,6 @@ impl Node {
                 self.on_seed_done(op, place, failure, turn);
             }
             Role::Rejoin { to } => self.on_rejoin_done(to, accepted, turn),
-            Role::Bulk { node } => self.end_bulk(node, turn),
             Role::PushPull => self.rearm_push_pull(turn),
             Role::Seek { node } if accepted => self.on_found(node, message.body(), turn),
             Role::Seed { op, to } => {
@@ -396,6 +411,7 @@ impl Node {
             Role::Ping { .. }
             | Role::Seek { .. }
             | Role::Heal { .. }
+            | Role::Bulk { .. }
             | Role::Inbound
             | Role::Closing { .. }
             | Role::Reconnect => {}
@@ -423,7 +439,7 @@ impl Node {
             }
             Role::Seed { op, to } => self.on_seed_pinged(op, to, None, turn),
             Role::Recall { to } => self.on_recalled(to, None, turn),
-            Role::Bulk { node } => self.end_bulk(node, turn),
+            Role::Bulk { node } => self.end_bulk(node, Ending::Failed(failure), turn),
             Role::Reconnect | Role::Heal { .. } => self.push_pull_ended(true, true, false, turn),
             Role::Rejoin { to } => {
                 self.push_pull_ended(true, true, false, turn);
@@ -478,11 +494,14 @@ impl Node {
         }
     }
 
-    fn on_stream_user(&mut self, body: &[u8], turn: &mut Turn<'_>) -> bool {
+    fn on_stream_user(&mut self, id: StreamId, body: &[u8], turn: &mut Turn<'_>) -> bool {
         let Ok((_, message)) = swim::decode_user_header(body) else {
             self.stats.drop(DropReason::Decode);
             return false;
         };
+        if let ([BULK_TYPE, batch @ ..], true) = (message, turn.out.accepts_messages()) {
+            return self.on_batch(id, batch, turn);
+        }
         if !message.is_empty() {
             self.on_user_message(message, turn);
         }
@@ -530,7 +549,7 @@ impl Node {
     }
 
     /// What a reply that did not lead to a merge says about the seed.
-    fn join_failure(&self, message: &StreamMessage) -> JoinFailure {
+    pub(super) fn join_failure(&self, message: &StreamMessage) -> JoinFailure {
         let why = if message.kind() == MessageType::Err {
             swim::decode_error_reply(message.body()).ok().map(|reply| reply.error.into())
         } else {

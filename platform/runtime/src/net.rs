@@ -118,6 +118,16 @@ pub fn limit_unsent(stream: &TcpStream) {
 #[cfg(not(target_os = "linux"))]
 pub fn limit_unsent(_: &TcpStream) {}
 
+/// A much stricter [`limit_unsent`], for all systems: the progress of writes then shows that of a slow line.
+pub fn reveal_progress(stream: &TcpStream) -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    if uses_linux_paths() {
+        return SockRef::from(stream).set_tcp_notsent_lowat(32 << 10);
+    }
+    // This buffer also holds the bytes in flight, so it limits the rate on a long line.
+    SockRef::from(stream).set_send_buffer_size(128 << 10)
+}
+
 /// Probes a connection after `idle_seconds`, and ends it after twice as much silence. Only Linux also does so while data wait
 /// to be acknowledged.
 pub fn end_when_silent(stream: &TcpStream, idle_seconds: u32) -> io::Result<()> {

@@ -12,6 +12,7 @@ mod flight;
 mod forget;
 mod keys;
 mod mass_failure;
+mod messages;
 mod narrate;
 mod notes;
 mod paths;
@@ -38,7 +39,8 @@ use tokio::sync::{mpsc, watch};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::event::{Event, EventMember};
-use uwasa_core::io::{Cx, Input, Message, OpId, Outbox, Output, QueryId};
+use uwasa_core::internal::transfer_to;
+use uwasa_core::io::{Cx, Input, Message, OpId, Outbox, Output, QueryId, StreamAction};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool, Profile};
@@ -108,6 +110,10 @@ pub fn start(start: Start) -> io::Result<Handle> {
 pub trait Listener: Send {
     fn on_event(&mut self, event: &Event, pool: &Pool);
     fn on_message(&mut self, message: Message);
+    /// Whether the senders of messages must wait.
+    fn is_busy(&self) -> bool {
+        false
+    }
 }
 
 /// As [`start`].
@@ -288,12 +294,17 @@ impl Driver {
         requests: &mut mpsc::Receiver<Call>,
         buffer: &mut [u8],
     ) -> Flow {
-        let mut next = request;
+        let (mut next, begun) = (request, Clock::now());
         for _ in 0..BATCH {
             let Some(request) = next.take().or_else(|| requests.try_recv().ok()) else { break };
             if let end @ Flow::End(_) = self.on_call(request) {
                 return end;
             }
+        }
+        if let Some(accepted) = self.streams.try_accept()
+            && let end @ Flow::End(_) = self.on_stream_event(accepted)
+        {
+            return end;
         }
         let (mut next, start) = (event, Clock::now());
         for _ in 0..BATCH {
@@ -306,11 +317,11 @@ impl Driver {
                 break;
             }
         }
-        let was_long = start.elapsed() >= BATCH_TIME;
+        let was_long = begun.elapsed() >= BATCH_TIME || !requests.is_empty();
         if let end @ Flow::End(_) = self.receive_datagrams(buffer) {
             return end;
         }
-        // Tokio learns of new datagrams only when this task yields.
+        // Tokio learns of new datagrams and streams only when this task yields.
         self.behind |= was_long;
         self.fire_timers()
     }
@@ -436,6 +447,11 @@ impl Driver {
                             }
                         }
                     }
+                }
+                Output::Stream { id, action: StreamAction::Dial { to } }
+                    if transfer_to(&self.node, id).is_some() =>
+                {
+                    self.streams.dial_transfer(id, to);
                 }
                 Output::Stream { id, action } => self.streams.act(id, &action, &self.narrator),
                 Output::Event(event) => match event_of(event, &self.pool) {

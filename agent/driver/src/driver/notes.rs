@@ -17,7 +17,7 @@ use uwasa_core::wire::stream::UNREADABLE;
 use super::narrate::milliseconds;
 use super::paths::Path;
 use super::peer_errors::PeerErrors;
-use super::{Driver, mass_failure};
+use super::{Driver, mass_failure, messages};
 
 /// How often the depths of the queues are sampled, as in Serf.
 pub(super) const QUEUE_INTERVAL: Duration = Duration::from_secs(30);
@@ -54,6 +54,13 @@ impl Driver {
                 Note::MassFailureEnded => mass_failure::ended(),
                 Note::EventsLost { count } => events_lost(count),
                 Note::EventSuperseded { name, ltime } => event_superseded(&name, ltime),
+                Note::MessagesDelayed { to, failure } => {
+                    messages::delayed(&to, &failure, &mut self.narrator)
+                }
+                Note::MessagesGivenUp { to, count, failure } => {
+                    messages::given_up(&to, count, failure)
+                }
+                Note::MessagesRefused { from } => messages::refused(&from, &mut self.narrator),
                 Note::Unanswered { nodes } => self.unanswered = nodes,
                 Note::PathAcked { node } => self.path_tests.acked(node, Path::Datagram),
                 Note::StreamPinged { node, outcome: StreamPing::Acked } => {

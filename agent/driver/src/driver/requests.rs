@@ -23,7 +23,7 @@ use uwasa_core::why::Explanation;
 
 use super::flight::{Flight, FlightFile};
 use super::narrate::Narrator;
-use super::streams::{StreamEvent, Streams, words};
+use super::streams::{StreamEvent, Streams, reset_on_close, words};
 use super::{Driver, Ended, Family, Flow, PathFault, describe};
 use crate::event::{AgentEvent, Member, QueryId, QueryRecord};
 use crate::filter::Filter;
@@ -438,6 +438,10 @@ impl Driver {
                     tracing::debug!(target: "memberlist", "Stream connection from={from}");
                 }
                 self.narrator.counters.tcp_accept.increment(1);
+                if self.listener.is_some() {
+                    // The sender of application messages takes an orderly end for a receipt.
+                    reset_on_close(&stream, true);
+                }
                 let id = self.streams.accept(stream, from);
                 self.feed(Input::Stream { id, event: StreamInput::Accepted { from } })
             }
@@ -446,7 +450,14 @@ impl Driver {
                 self.streams.connected(id, local);
                 self.feed(Input::Stream { id, event: StreamInput::Connected })
             }
+            StreamEvent::Progressed { id } => {
+                let cx = Cx { now: self.now(), pool: &mut self.pool, out: &mut self.out };
+                internal::transfer_progressed(&mut self.node, id, &cx);
+                Flow::On
+            }
             StreamEvent::Data { id, bytes } => {
+                let is_busy = self.listener.as_ref().is_some_and(|it| it.is_busy());
+                internal::set_application_busy(&mut self.out, is_busy);
                 self.feed(Input::Stream { id, event: StreamInput::Data(&bytes) })
             }
             StreamEvent::Finished { id } => {
@@ -523,6 +534,7 @@ impl Driver {
         let now = self.now();
         self.own.count_input();
         self.node.stop(&mut Cx { now, pool: &mut self.pool, out: &mut self.out });
+        self.tell_notes(None);
         self.drain();
         if let Some(disk) = self.disk.take() {
             disk.close().await;

@@ -1,15 +1,19 @@
 //! Byte streams of the node: one task each, which ends by itself, with a reset, or when the peer is silent too long.
 
+mod transfer;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use socket2::SockRef;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use uwasa_core::command::JoinFailure;
@@ -44,6 +48,8 @@ pub(super) enum StreamEvent {
     Connected { id: StreamId, local: Option<SocketAddr> },
     /// Bytes came.
     Data { id: StreamId, bytes: Bytes },
+    /// The network has taken more of a transfer.
+    Progressed { id: StreamId },
     /// The peer sends no more.
     Finished { id: StreamId },
     /// It is over, by an error of the system.
@@ -142,6 +148,22 @@ impl Streams {
             self.complained = Some(now);
             tracing::error!(target: "memberlist", "Error accepting TCP connection: {error}");
         }
+    }
+
+    /// A stream that waits to be accepted. [`Self::next`] gets to those only while nothing else happens.
+    pub(super) fn try_accept(&mut self) -> Option<StreamEvent> {
+        if self.held >= self.held_max || self.resume.is_some_and(|at| Instant::now() < at) {
+            return None;
+        }
+        // The loop polls the listener with its own waker before it sleeps.
+        match self.listener.poll_accept(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(Ok((stream, from))) => {
+                return Some(StreamEvent::Accepted { stream, from: canonical(from) });
+            }
+            Poll::Ready(Err(error)) => self.accept_failed(&error),
+            Poll::Pending => {}
+        }
+        None
     }
 
     /// What has happened already.
@@ -347,13 +369,14 @@ async fn connect(
 /// Moves bytes both ways until both directions ended, or one broke, or the node gave the stream up.
 async fn carry(
     id: StreamId,
-    stream: TcpStream,
+    mut stream: TcpStream,
     mut commands: mpsc::Receiver<StreamCommand>,
     events: &mpsc::Sender<StreamEvent>,
 ) {
     // Small messages in both directions: waiting to fill a segment only delays them. Not every system can.
     let _ = stream.set_nodelay(true);
-    let (read, mut write) = stream.into_split();
+    // An owned half would finish the stream when it is dropped, even if the stream is to be reset.
+    let (read, mut write) = stream.split();
     let (mut readable, mut give_up) = (true, None);
     while readable || give_up.is_none() {
         tokio::select! {
@@ -385,28 +408,41 @@ async fn carry(
     }
 }
 
+/// Makes the system reset a stream, instead of finishing it, when its socket is closed or its process dies.
+pub(super) fn reset_on_close(stream: &TcpStream, resets: bool) {
+    // It fails only on a stream that is broken already.
+    let _ = SockRef::from(stream).set_linger(resets.then_some(Duration::ZERO));
+}
+
 enum Wrote {
     More,
     All,
     Reset,
 }
 
-async fn act(write: &mut OwnedWriteHalf, command: Option<StreamCommand>) -> io::Result<Wrote> {
+async fn act(write: &mut WriteHalf<'_>, command: Option<StreamCommand>) -> io::Result<Wrote> {
     match command {
         Some(StreamCommand::Send(bytes, patience)) => {
             timeout(patience, write.write_all(&bytes)).await??;
             Ok(Wrote::More)
         }
         Some(StreamCommand::Finish) => {
+            reset_on_close(write.as_ref(), false);
             write.shutdown().await?;
             Ok(Wrote::All)
         }
-        None => Ok(Wrote::Reset),
+        None => {
+            // Without this, a peer whose bytes are unread would get an error in place of the end of the stream.
+            if !matches!(SockRef::from(write.as_ref()).linger(), Ok(Some(_))) {
+                let _ = write.shutdown().await;
+            }
+            Ok(Wrote::Reset)
+        }
     }
 }
 
 /// The next bytes; none at the end. No buffer is kept while nothing comes. Safe to cancel.
-async fn chunk(read: &OwnedReadHalf) -> io::Result<Bytes> {
+async fn chunk(read: &ReadHalf<'_>) -> io::Result<Bytes> {
     loop {
         read.readable().await?;
         let mut buffer = BytesMut::with_capacity(CHUNK_BYTES);

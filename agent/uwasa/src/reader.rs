@@ -1,0 +1,112 @@
+//! What waits for one reader of a member's events.
+
+use std::collections::VecDeque;
+use std::task::Waker;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use uwasa_app::Event;
+use uwasa_app::budget::{BYTES_MAX, MESSAGE_OVERHEAD};
+
+/// Events other than messages that may wait.
+const EVENTS_MAX: usize = 4_096;
+/// So many of them overtake the messages, which would otherwise keep them waiting until their queue overflows.
+const EVENTS_URGENT: usize = 1_024;
+/// Streams are refused above this. The rest is for the last stream that was taken, and for datagrams, whose senders cannot wait.
+const BUSY_BYTES: usize = BYTES_MAX - (8 << 20);
+/// A reader that has taken nothing for so long may have been forgotten, and must not stop the messages of the other readers.
+const IDLE: Duration = Duration::from_secs(10);
+/// An empty queue keeps room for this many events.
+const KEPT: usize = 16;
+
+/// Messages have a queue and a limit of their own, so that they displace nothing. Numbers keep the order between the two queues.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    events: VecDeque<(u64, Event)>,
+    messages: VecDeque<(u64, Event)>,
+    next: u64,
+    message_bytes: usize,
+    /// It has missed an event, and misses all further ones until it has been told.
+    lags: bool,
+    missed_messages: u64,
+    read_at: Instant,
+    pub(crate) is_application: bool,
+    pub(crate) waker: Option<Waker>,
+}
+
+fn cost(event: &Event) -> Option<usize> {
+    let Event::Message { from, payload, .. } = event else { return None };
+    Some(from.len() + payload.len() + MESSAGE_OVERHEAD)
+}
+
+impl Reader {
+    pub(crate) fn new() -> Self {
+        Self {
+            events: VecDeque::new(),
+            messages: VecDeque::new(),
+            next: 0,
+            message_bytes: 0,
+            lags: false,
+            missed_messages: 0,
+            read_at: Instant::now(),
+            is_application: false,
+            waker: None,
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.events.len() + self.messages.len()
+    }
+
+    pub(crate) const fn is_full(&self) -> bool {
+        self.message_bytes > BUSY_BYTES
+    }
+
+    pub(crate) fn is_reading(&self) -> bool {
+        self.is_application || self.read_at.elapsed() < IDLE
+    }
+
+    /// If that makes it miss a message, returns how many it has missed so far.
+    pub(crate) fn push(&mut self, event: &Event) -> Option<u64> {
+        self.next += 1;
+        match cost(event) {
+            Some(cost) if self.message_bytes + cost > BYTES_MAX => {
+                self.missed_messages += 1;
+                return Some(self.missed_messages);
+            }
+            Some(cost) => {
+                self.message_bytes += cost;
+                self.messages.push_back((self.next, event.clone()));
+            }
+            None if !self.lags && self.events.len() < EVENTS_MAX => {
+                self.events.push_back((self.next, event.clone()));
+            }
+            None => self.lags = true,
+        }
+        None
+    }
+
+    /// The next event. `lagged` makes the one that stands for those that were missed.
+    pub(crate) fn pop(&mut self, lagged: impl FnOnce() -> Option<Event>) -> Option<Event> {
+        self.read_at = Instant::now();
+        if self.events.is_empty()
+            && std::mem::take(&mut self.lags)
+            && let Some(event) = lagged()
+        {
+            return Some(event);
+        }
+        let first = |queue: &VecDeque<(u64, Event)>| queue.front().map_or(u64::MAX, |it| it.0);
+        let is_urgent = self.events.len() >= EVENTS_URGENT || self.lags;
+        let queue = if is_urgent || first(&self.events) < first(&self.messages) {
+            &mut self.events
+        } else {
+            &mut self.messages
+        };
+        let (_, event) = queue.pop_front()?;
+        if queue.is_empty() {
+            queue.shrink_to(KEPT);
+        }
+        self.message_bytes -= cost(&event).unwrap_or(0);
+        Some(event)
+    }
+}
