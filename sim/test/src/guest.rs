@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use uwasa_app::boots::{self, Boots};
@@ -20,6 +20,7 @@ use uwasa_sim_engine::world::application::Context;
 use uwasa_sim_engine::world::guest::{Action, Checked, Guest, Notice};
 use uwasa_sim_scenario::{Claimed, Fault, Nanos, NodeIndex, Scenario, Variant, WorkKind};
 
+use crate::arrivals::{self, Arrivals};
 use crate::calls::Call;
 use crate::design::{Design, Factory};
 use crate::invariants::Invariants;
@@ -80,6 +81,7 @@ pub(crate) struct Hosts<A> {
     /// The members of a warm start, and the hosts that have not got them yet.
     warm: (Vec<Event>, usize),
     invariants: Invariants<A>,
+    arrivals: Arrivals,
     panic: Checked,
     calls: Vec<Call<A>>,
     /// The next call of each host and kind.
@@ -130,6 +132,7 @@ impl<A: Application> Hosts<A> {
             factory: Arc::clone(&design.factory),
             invariants: Invariants::new(&design.invariants, scenario, &design.calls),
             calls: design.calls.iter().map(|it| (it.build)()).collect(),
+            arrivals: Arrivals::new(scenario),
             offsets: offsets.collect(),
             announces_restarts: design.announces_restarts,
             key,
@@ -145,12 +148,18 @@ impl<A: Application> Hosts<A> {
         }
     }
 
+    /// The journal ends at the first violation.
+    fn journal(&self) -> Option<MutexGuard<'_, Journal>> {
+        let is_open = |_: &_| {
+            self.panic.first.is_none()
+                && self.arrivals.finding.first.is_none()
+                && !self.invariants.is_violated()
+        };
+        self.journal.as_ref().filter(is_open)?.lock().ok()
+    }
+
     fn log(&self, now: Nanos, host: NodeIndex, line: impl FnOnce() -> Line) {
-        let journal = self
-            .journal
-            .as_ref()
-            .filter(|_| self.panic.first.is_none() && !self.invariants.is_violated());
-        if let Some(mut journal) = journal.and_then(|it| it.lock().ok()) {
+        if let Some(mut journal) = self.journal() {
             journal.add(now, host, line());
         }
     }
@@ -206,7 +215,10 @@ impl<A: Application> Hosts<A> {
                         Effect::Query(id, params) => {
                             Action::Command(Command::Query(params), Some(id))
                         }
-                        Effect::Message { to, payload } => Action::Message { to, payload },
+                        Effect::Message { to, payload } => {
+                            self.arrivals.on_accepted(index, &to, &payload, context);
+                            Action::Message { to, payload }
+                        }
                         Effect::Store(bytes) => {
                             context.digest.add_server(now, index, 0, &bytes);
                             self.hosts[index as usize].stored = bytes;
@@ -271,6 +283,27 @@ impl<A: Application> Hosts<A> {
         runtime.take_effects()
     }
 
+    /// Runs the checks that are due by the time alone.
+    fn check_periodic(&mut self, context: &mut Context<'_>) {
+        let now = context.fabric.now;
+        if self.arrivals.due <= now {
+            let is_held = |host: NodeIndex, to: &str| {
+                self.hosts[host as usize]
+                    .process
+                    .as_ref()
+                    .is_some_and(|it| it.0.budget.is_charged(to))
+            };
+            self.arrivals.check(is_held, context);
+        }
+        if self.invariants.due <= now {
+            if self.journal().is_some() {
+                let samples = self.invariants.sample(&self.apps, context);
+                self.journal().into_iter().for_each(|mut it| it.add_samples(now, &samples));
+            }
+            self.invariants.check_eventual(&self.apps, context);
+        }
+    }
+
     /// A warm cluster exists only once all of its hosts have started.
     fn check(&mut self, context: &mut Context<'_>) {
         if self.warm.1 == 0 {
@@ -310,7 +343,10 @@ impl<A: Application> Guest for Hosts<A> {
                 |it| self.profiles.member(pool.profile(it.profile), pool),
                 push,
             ),
-            Notice::Message(message) => push(Event::of_message(message)),
+            Notice::Message(message) => {
+                self.arrivals.on_arrived(&message.from, index, &message.payload, now);
+                push(Event::of_message(message));
+            }
             Notice::Response { query, from, payload } => {
                 push(Event::Response(query, Response::new(from, payload)))
             }
@@ -337,6 +373,7 @@ impl<A: Application> Guest for Hosts<A> {
                 (host.process, host.inbox, host.boots, self.apps[index as usize]) =
                     Default::default();
                 self.invariants.disturb(now);
+                self.arrivals.on_stopped(index);
             }
         }
         if !std::mem::replace(&mut host.is_ready, true) {
@@ -353,6 +390,7 @@ impl<A: Application> Guest for Hosts<A> {
             .or_else(|| self.timers.first())
             .map_or(Nanos::MAX, |(at, _)| *at)
             .min(self.invariants.due)
+            .min(self.arrivals.due)
             .min(self.calls_due.first().map_or(Nanos::MAX, |it| it.0))
     }
 
@@ -365,7 +403,7 @@ impl<A: Application> Guest for Hosts<A> {
             .or_else(|| is_timer_due.then(|| self.timers.pop_first())?)
             .or_else(|| self.take_call(now))
         else {
-            self.invariants.check_eventual(&self.apps, context);
+            self.check_periodic(context);
             return actions;
         };
         self.hosts[index as usize].is_ready = false;
@@ -388,6 +426,13 @@ impl<A: Application> Guest for Hosts<A> {
     }
 
     fn findings(&self) -> Vec<(&'static str, Checked)> {
-        self.invariants.findings().chain([(PANIC, self.panic.clone())]).collect()
+        // The promise is not the user's, so it appears in a summary only if it is broken.
+        let broken = self
+            .arrivals
+            .finding
+            .first
+            .is_some()
+            .then(|| (arrivals::NAME, self.arrivals.finding.clone()));
+        self.invariants.findings().chain([(PANIC, self.panic.clone())]).chain(broken).collect()
     }
 }

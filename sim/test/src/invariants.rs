@@ -28,6 +28,8 @@ struct Active<A> {
     name: &'static str,
     within: Option<Nanos>,
     check: Check<A>,
+    /// A second check for [`Invariants::sample`], which must not disturb the state of the first.
+    sampler: Check<A>,
     finding: Checked,
 }
 
@@ -42,6 +44,17 @@ pub(crate) struct Invariants<A> {
     pub(crate) due: Nanos,
 }
 
+/// The beginning and the end of each fault.
+pub(crate) fn fault_spans(scenario: &Scenario) -> impl Iterator<Item = (Nanos, Nanos)> {
+    scenario.faults.iter().map(|it| {
+        let is_instant = matches!(
+            it.kind,
+            Crash { .. } | Restart { .. } | Move { .. } | Rekey { .. } | Clock { .. }
+        );
+        (it.at, it.until.unwrap_or(if is_instant { it.at } else { Nanos::MAX }))
+    })
+}
+
 impl<A> Invariants<A> {
     pub(crate) fn new(
         definitions: &[Definition<A>],
@@ -52,17 +65,11 @@ impl<A> Invariants<A> {
             name: it.name,
             within: it.within,
             check: (it.build)(),
+            sampler: (it.build)(),
             finding: Checked::default(),
         };
-        let faults = scenario.faults.iter().map(|it| {
-            let is_instant = matches!(
-                it.kind,
-                Crash { .. } | Restart { .. } | Move { .. } | Rekey { .. } | Clock { .. }
-            );
-            (it.at, it.until.unwrap_or(if is_instant { it.at } else { Nanos::MAX }))
-        });
-        let mut disturbances =
-            Vec::from_iter(faults.chain(scenario.workload.iter().map(|it| (it.at, it.at))));
+        let work = scenario.workload.iter().map(|it| (it.at, it.at));
+        let mut disturbances = Vec::from_iter(fault_spans(scenario).chain(work));
         disturbances.extend(calls.iter().map(|it| (it.during.start, it.during.end)));
         disturbances.sort_unstable_by(|one, other| other.cmp(one));
         let due =
@@ -103,6 +110,18 @@ impl<A> Invariants<A> {
                 it.run(apps, context);
             }
         }
+    }
+
+    /// Whether each eventual invariant holds now, also outside a calm. This decides nothing.
+    pub(crate) fn sample(
+        &mut self,
+        apps: &[Option<A>],
+        context: &Context<'_>,
+    ) -> Vec<(&'static str, bool)> {
+        let now = Duration::from_nanos(context.fabric.now);
+        let cluster = Cluster { scenario: context.scenario, apps, now };
+        let eventual = self.all.iter_mut().filter(|it| it.within.is_some());
+        eventual.map(|it| (it.name, caught(|| (it.sampler)(&cluster)) == Ok(Ok(())))).collect()
     }
 
     pub(crate) fn is_waiting(&self, now: Nanos) -> bool {

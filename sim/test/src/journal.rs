@@ -9,6 +9,8 @@ use uwasa_app::runtime::Effect;
 use uwasa_core::command::Command;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
+use crate::outcome::Violation;
+
 const LINES_PER_KIND: usize = 3;
 const HOSTS_SHOWN: usize = 4;
 const BYTES_SHOWN: usize = 24;
@@ -19,10 +21,23 @@ pub(crate) type Line = (&'static str, String);
 /// It keeps the last lines of each kind, so that timers do not displace a restart.
 #[derive(Default)]
 pub(crate) struct Journal {
-    lines: BTreeMap<(NodeIndex, &'static str), VecDeque<Entry>>,
+    lines: Lines,
     count: u64,
+    /// By the names of the eventual invariants.
+    histories: BTreeMap<&'static str, History>,
 }
 
+type Lines = BTreeMap<(NodeIndex, &'static str), VecDeque<Entry>>;
+
+#[derive(Default)]
+struct History {
+    /// When the condition last held, and the number of the last line by then.
+    held: Option<(Nanos, u64)>,
+    /// The lines between that sample and the next.
+    then: Option<Lines>,
+}
+
+#[derive(Clone)]
 struct Entry {
     number: u64,
     at: Nanos,
@@ -39,33 +54,63 @@ impl Journal {
         }
     }
 
-    /// The lines of the hosts that `violation` names, or else of those that were active last.
-    pub(crate) fn text(&self, scenario: &Scenario, violation: &str) -> String {
-        let all = self
-            .lines
-            .iter()
-            .flat_map(|(key, lines)| lines.iter().map(move |it| (it.number, (*key, it))));
-        let all = BTreeMap::from_iter(all);
-        let is_named = |host: &NodeIndex| names(violation, scenario.node_name(*host));
-        let has_names = self.lines.keys().any(|it| is_named(&it.0));
-        let mut hosts = Vec::new();
-        for ((host, _), _) in all.values().rev() {
-            if hosts.len() < HOSTS_SHOWN && !hosts.contains(host) && (!has_names || is_named(host))
-            {
-                hosts.push(*host);
+    /// Whether the condition of each eventual invariant holds at this time.
+    pub(crate) fn add_samples(&mut self, at: Nanos, samples: &[(&'static str, bool)]) {
+        for &(name, holds) in samples {
+            let history = self.histories.entry(name).or_default();
+            if holds {
+                *history = History { held: Some((at, self.count)), then: None };
+            } else if let History { held: Some((_, count)), then: then @ None } = history {
+                let lines = then.insert(self.lines.clone());
+                lines.values_mut().for_each(|it| it.retain(|it| it.number > *count));
+                lines.retain(|_, it| !it.is_empty());
             }
         }
-        let mut out = format!(
-            "Before the violation (the last {LINES_PER_KIND} lines of each host and kind):\n"
-        );
-        for ((host, kind), Entry { at, text, .. }) in
-            all.values().filter(|it| hosts.contains(&it.0.0))
-        {
-            let (at, host) = (Duration::from_nanos(*at).as_secs_f64(), scenario.node_name(*host));
-            _ = writeln!(out, "{}", format!("  {at:9.3} s  {host}  {kind:<10} {text}").trim_end());
-        }
-        out
     }
+
+    pub(crate) fn text(&self, scenario: &Scenario, violation: &Violation) -> String {
+        let name = &*violation.invariant;
+        let history = match self.histories.get(name) {
+            Some(History { held: Some((at, _)), then: Some(lines) }) => {
+                let at = Duration::from_nanos(*at).as_secs_f64();
+                // A host that has started or stopped may be the cause, even if the violation does not name it.
+                let lines = show(lines, scenario, &violation.text, "process");
+                format!("`{name}` last held at {at:.0} s. In the second after that:\n{lines}\n")
+            }
+            Some(History { held: None, .. }) => format!("`{name}` has never held.\n\n"),
+            Some(_) | None => String::new(),
+        };
+        format!(
+            "{history}Before the violation (the last {LINES_PER_KIND} lines of each host and kind):\n{}",
+            show(&self.lines, scenario, &violation.text, "")
+        )
+    }
+}
+
+/// The lines of the hosts that `violation` names or that have a line of this `kind`, or else of those that were active last.
+fn show(lines: &Lines, scenario: &Scenario, violation: &str, kind: &str) -> String {
+    let all =
+        lines.iter().flat_map(|(key, lines)| lines.iter().map(move |it| (it.number, (*key, it))));
+    let all = BTreeMap::from_iter(all);
+    let named =
+        lines.keys().filter(|it| names(violation, scenario.node_name(it.0)) || it.1 == kind);
+    let named = Vec::from_iter(named.map(|it| it.0));
+    let mut hosts = Vec::new();
+    for ((host, _), _) in all.values().rev() {
+        if hosts.len() < HOSTS_SHOWN
+            && !hosts.contains(host)
+            && (named.is_empty() || named.contains(host))
+        {
+            hosts.push(*host);
+        }
+    }
+    let mut out = String::new();
+    for ((host, kind), Entry { at, text, .. }) in all.values().filter(|it| hosts.contains(&it.0.0))
+    {
+        let (at, host) = (Duration::from_nanos(*at).as_secs_f64(), scenario.node_name(*host));
+        _ = writeln!(out, "{}", format!("  {at:9.3} s  {host}  {kind:<10} {text}").trim_end());
+    }
+    out
 }
 
 /// Whether `host` is a word of `text`.

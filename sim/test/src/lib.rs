@@ -50,6 +50,7 @@
 //! uwasa-sim-engine.opt-level = 2
 //! ```
 
+mod arrivals;
 mod calls;
 mod cluster;
 mod design;

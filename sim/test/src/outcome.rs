@@ -29,7 +29,7 @@ impl fmt::Debug for Error {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Violation {
-    /// The name of your invariant, `"panic"` or `"determinism"`.
+    /// The name of your invariant, `"panic"`, `"determinism"`, or `"an accepted message arrives"` for a bug in `uwasa`.
     pub invariant: String,
     /// The seed of the run.
     pub seed: u64,

@@ -74,7 +74,7 @@ impl<A: Application> Runner<'_, A> {
         let meets_expectations = outcome.expects.iter().all(|it| it.met);
         outcome.met &= violation.is_none() && unchecked.is_empty();
         let mut details = match violation.as_ref().zip(journal.lock().ok()) {
-            Some((found, journal)) => vec![journal.text(spec.root(), &found.text)],
+            Some((found, journal)) => vec![journal.text(spec.root(), found)],
             None => terminal::of_run(&summary, &[], terminal::Style::Piped),
         };
         if let Some(directory) = self.report {

@@ -61,6 +61,8 @@ impl<A: Application> Simulation<A> {
     /// The cluster is calm while no fault is under way, no `[[work]]` or [call](Self::calls) happens, and each running member shows exactly the running
     /// members as alive. So `within` is your application's time, without that of failure detection. An event or tag that gossip
     /// has lost comes with the next push/pull, every 30 s in a small LAN cluster.
+    ///
+    /// After a violation, the seed runs again and `check` is called in every second of it, to show when it last held.
     pub fn eventually(
         self,
         name: &'static str,
@@ -103,7 +105,8 @@ impl<A: Application> Simulation<A> {
         self
     }
 
-    /// In half of a swarm's scenarios, one host restarts without what it has stored: the fault `wipe`.
+    /// In half of a swarm's scenarios, one host restarts without what it has stored: the fault `wipe`. Its wall clock is often
+    /// wrong at that time.
     pub fn lose_disks(mut self) -> Self {
         self.design.loses_disks = true;
         self

@@ -238,7 +238,7 @@ fn ends_with(simulation: Simulation<Tally>, check: fn(&Tally)) {
 #[test]
 fn messages_are_bounded_and_their_room_returns_when_they_are_lost_or_sent() {
     let simulation =
-        tally("fault = [{ at = '9s', for = '15s', partition = 'host2' }]", &[10, 40, 45], |cx| {
+        tally("fault = [{ at = '9s', for = '45s', partition = 'host2' }]", &[10, 60, 62], |cx| {
             let payload = vec![0; 4 << 20];
             (0..4).for_each(|_| cx.send("host1", &payload).unwrap());
             assert!(matches!(cx.send("host1", [0; 1_025]), Err(uwasa::Error::Busy(_))));

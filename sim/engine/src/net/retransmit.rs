@@ -35,6 +35,31 @@ pub(super) fn segment_delay(
     delay
 }
 
+/// How long the losses among the segments of `bytes` hold up a long transfer. Later segments reveal a loss, so its repair takes one
+/// round trip. Timeouts follow only while the repair or its acknowledgement is lost too.
+pub(super) fn recovery_time(
+    link: &Link,
+    bytes: usize,
+    rng: &mut Rng,
+    mut in_burst: impl FnMut() -> bool,
+) -> Nanos {
+    const SEGMENT_BYTES: usize = 1_448;
+    let mut time: Nanos = 0;
+    for _ in 0..bytes.div_ceil(SEGMENT_BYTES).max(1) {
+        if link.stream_loss && (rng.chance(link.loss_ppm) || in_burst()) {
+            time = time.saturating_add(draw_delay(link, rng).saturating_mul(2));
+            let mut tries = 0;
+            while tries < DATA_TRIES
+                && (rng.chance(link.loss_ppm) || rng.chance(link.loss_ppm) || in_burst())
+            {
+                time = time.saturating_add(backoff(DATA_RTO, tries));
+                tries += 1;
+            }
+        }
+    }
+    time
+}
+
 pub(super) fn backoff(rto: Nanos, tries: u32) -> Nanos {
     (rto << tries.min(16)).min(RTO_MAX)
 }

@@ -3,6 +3,8 @@
 //! Bytes are never lost and never change order; a lost segment or a partition only makes them late. A connection is one
 //! record with two ends and two pipes; everything that happens to it is a [`Step`] in the event queue.
 
+mod transfer;
+
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
@@ -65,6 +67,8 @@ struct Connection {
     established: bool,
     /// No host has the address that was dialed.
     nowhere: bool,
+    /// The client sends application messages.
+    is_transfer: bool,
     request_tries: u32,
     /// Events in the queue that name this record; it is not reused before they are gone.
     planned: u32,
@@ -88,6 +92,8 @@ pub struct Streams {
     next_accepted: Vec<u64>,
     spare: Vec<Vec<u8>>,
     spare_handles: Vec<Handle>,
+    /// The transfer of which the last step has sent a chunk.
+    progressed: Option<(NodeIndex, StreamId)>,
 }
 
 impl Streams {
@@ -101,6 +107,7 @@ impl Streams {
             next_accepted: vec![1; nodes],
             spare: Vec::new(),
             spare_handles: Vec::new(),
+            progressed: None,
         }
     }
 
@@ -154,8 +161,10 @@ impl Streams {
         let full = abridged_len(bytes);
         let len = full.unwrap_or(bytes.len());
         fabric.totals.stream_bytes += len as u64;
-        for start in (0..len).step_by(CHUNK_BYTES) {
-            let end = len.min(start + CHUNK_BYTES);
+        let is_transfer = self.is_transfer(connection, side);
+        let chunk_bytes = if is_transfer { transfer::CHUNK_BYTES } else { CHUNK_BYTES };
+        for start in (0..len).step_by(chunk_bytes) {
+            let end = len.min(start + chunk_bytes);
             let buffer = match full {
                 None => {
                     let mut buffer = self.spare.pop().unwrap_or_default();
@@ -384,6 +393,9 @@ impl Streams {
             self.again_later(connection, side, fabric);
             return;
         }
+        if self.is_transfer(connection, side) {
+            return self.begin_transfer(connection, chunk, fabric);
+        }
         self.transmit(connection, side, chunk, fabric);
     }
 
@@ -393,6 +405,17 @@ impl Streams {
             Chunk::Finish | Chunk::Reset => 0,
         };
         let arrival = self.arrival(connection, side, bytes, DATA_RTO, fabric);
+        self.send_off(connection, side, chunk, arrival, fabric);
+    }
+
+    fn send_off(
+        &mut self,
+        connection: u32,
+        side: Side,
+        chunk: Chunk,
+        arrival: Nanos,
+        fabric: &mut Fabric,
+    ) {
         let pipe = &mut self.connections[connection as usize].pipes[side.index()];
         let arrival = arrival.max(pipe.last_arrival);
         pipe.last_arrival = arrival;
@@ -404,6 +427,10 @@ impl Streams {
         let pipe = &mut self.connections[connection as usize].pipes[side.index()];
         pipe.tries = 0;
         pipe.returned = 0;
+        if self.is_transfer(connection, side) {
+            return self.send_next_chunk(connection, fabric);
+        }
+        let pipe = &mut self.connections[connection as usize].pipes[side.index()];
         let mut waiting = std::mem::take(&mut pipe.waiting);
         for chunk in waiting.drain(..) {
             self.transmit(connection, side, chunk, fabric);
@@ -431,8 +458,10 @@ impl Streams {
         self.drop_waiting(connection, side);
         let record = &self.connections[connection as usize];
         let peer_knows = record.accepted && record.ends[side.other().index()].open;
-        // Data sent before `Established` only waits for the handshake; that is no stall.
-        let stalled = stalled && (side == Side::Server || record.established);
+        // Data sent before `Established` only waits for the handshake; that is no stall. Nor is it that
+        // the rest of a transfer waits for the line.
+        let stalled =
+            stalled && (side == Side::Server || (record.established && !record.is_transfer));
         if peer_knows && !stalled && !self.is_stopped(connection, side, fabric) {
             self.transmit(connection, side, Chunk::Reset, fabric);
         }

@@ -2,9 +2,12 @@
 
 use std::net::SocketAddr;
 
+use bytes::Bytes;
+use uwasa_core::internal::{self, Release};
 use uwasa_core::io::Cx;
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
+use uwasa_core::time::SECOND;
 use uwasa_core::why::Source;
 use uwasa_sim_scenario::NodeIndex;
 
@@ -44,6 +47,8 @@ impl World<'_> {
         let (mut bytes, kind, len) = ([0; 32], driver.rng.index(8), driver.rng.index(33));
         driver.rng.fill(&mut bytes);
         let to = scenario.protocol_name(other);
+        // The capsules of earlier releases must replay as they ran.
+        let has_transfers = internal::are_since(scenario.config.rules(), Release::V0_1_6);
         let state = self.nodes[node as usize].as_mut();
         let Some(state) = state.filter(|_| self.fabric.presence(node).takes_input()) else {
             return;
@@ -57,7 +62,19 @@ impl World<'_> {
                 state.renew_nonces(bytes);
                 self.observers.emit_io(node, Io::NoncesRenewed, view!(self));
             }
+            (6, _) if self.guest.is_none() && has_transfers => {
+                // From just above a datagram to three chunks of a stream.
+                self.call(node, Call::Message { to, payload: &bytes.repeat(33 + len * len) });
+            }
             _ => {}
+        }
+    }
+
+    /// In every eighth second, the application of a host has no room for messages.
+    pub(super) fn let_application_lag(&mut self, node: NodeIndex) {
+        if self.buggify_driver.is_some() {
+            let is_busy = (self.fabric.now / SECOND + u64::from(node)).is_multiple_of(8);
+            internal::set_application_busy(&mut self.outbox, is_busy);
         }
     }
 
@@ -109,7 +126,12 @@ impl World<'_> {
         let Some(state) = &mut self.nodes[node as usize] else { return };
         let cx = &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox };
         match call {
-            Call::Message { to, payload } => state.send_to_member(to, payload, cx),
+            Call::Message { to, payload } if payload.len() <= 1_024 => {
+                state.send_to_member(to, payload, cx)
+            }
+            Call::Message { to, payload } => {
+                internal::send_message(state, to, Bytes::copy_from_slice(payload), cx)
+            }
             Call::TestPath(member) => state.test_path(member, cx),
             Call::PingUnsent => state.ping_unsent(),
             Call::MoveTo(addr) => state.move_to(addr, cx),

@@ -1,7 +1,8 @@
 //! Hands timeouts, datagrams, stream data and commands to a node.
 
 use uwasa_core::command::Command;
-use uwasa_core::io::{Cx, Input, OpId, StreamInput};
+use uwasa_core::internal;
+use uwasa_core::io::{Cx, Input, OpId, StreamId, StreamInput};
 use uwasa_core::why::Source;
 use uwasa_sim_base::{Nanos, NodeIndex};
 
@@ -92,7 +93,11 @@ impl World<'_> {
     }
 
     pub(super) fn on_stream(&mut self, connection: u32, step: Step) {
-        let Some(delivery) = self.streams.step(connection, step, &mut self.fabric) else { return };
+        let delivery = self.streams.step(connection, step, &mut self.fabric);
+        if let Some((node, id)) = self.streams.take_progress() {
+            self.report_progress(node, id);
+        }
+        let Some(delivery) = delivery else { return };
         let presence = self.fabric.presence[delivery.node as usize];
         if presence.is_up() && !presence.takes_input() {
             let node = delivery.node;
@@ -103,14 +108,31 @@ impl World<'_> {
         }
     }
 
+    /// A process that takes no input does not learn that its transfer goes on.
+    fn report_progress(&mut self, node: NodeIndex, id: StreamId) {
+        let (now, is_responsive) =
+            (self.local_now(node), self.fabric.presence(node).is_responsive());
+        if let Some(state) = self.nodes[node as usize].as_mut().filter(|_| is_responsive) {
+            let cx = Cx { now, pool: &mut self.pool, out: &mut self.outbox };
+            internal::transfer_progressed(state, id, &cx);
+            self.plan_wake(node);
+        }
+    }
+
     /// Hands progress on a stream to its node.
     pub(crate) fn feed_stream(&mut self, delivery: Delivery) {
         let Delivery { node, id, what } = delivery;
         let mut buffer = Vec::new();
         let event = match what {
             Delivered::Accepted(from) => StreamInput::Accepted { from },
-            Delivered::Connected => StreamInput::Connected,
+            Delivered::Connected => {
+                if self.node(node).is_some_and(|it| internal::transfer_to(it, id).is_some()) {
+                    self.streams.mark_transfer(node, id);
+                }
+                StreamInput::Connected
+            }
             Delivered::Data(bytes) => {
+                self.let_application_lag(node);
                 buffer = bytes;
                 StreamInput::Data(&buffer)
             }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use toml::Table;
 use uwasa_sim_scenario::config_files::Configured;
-use uwasa_sim_scenario::{Nanos, ScenarioErrors, Spec};
+use uwasa_sim_scenario::{Nanos, ScenarioErrors, Spec, parse_duration};
 
 use super::Generated;
 use super::document::{Document, span, table};
@@ -12,6 +12,7 @@ use super::draw::{Dice, Draws, SECOND};
 use super::target::Target;
 
 const STREAM: u64 = 7_805;
+const COINCIDENCE_STREAM: u64 = 7_806;
 /// How often a seed draws other faults because they strike a host before its arrival.
 const ATTEMPTS: usize = 30;
 
@@ -39,6 +40,34 @@ fn add(document: &mut Document, key: &str, block: Table) {
     more.set_blocks(key, document.blocks(key).cloned().chain([block]).collect());
     if parse(&more).is_some() {
         *document = more;
+    }
+}
+
+/// Sets the clock of a host wrong while another fault strikes it, as when a machine boots before its time is synchronized. Independent
+/// draws hardly ever meet on one host.
+fn add_coinciding_clock(document: &mut Document, spec: &Spec, dice: &mut Dice) {
+    let scenario = spec.root();
+    let wipe = document.blocks("fault").find_map(|it| {
+        let at = parse_duration(it.get("at")?.as_str()?).ok()?;
+        Some((it.get("wipe")?.as_str()?.to_owned(), at, at))
+    });
+    let others = scenario.faults.iter().filter_map(|it| {
+        let host = *it.kind.nature().nodes?.first()?;
+        Some((scenario.node_name(host).to_owned(), it.at, it.until.unwrap_or(it.at)))
+    });
+    let others = Vec::from_iter(others);
+    // A host that has lost its disk has only its clock to order what it does next, so that case is drawn most.
+    let other =
+        (!others.is_empty() && dice.percent(30)).then(|| others[dice.index(others.len())].clone());
+    for (host, from, until) in wipe.filter(|_| dice.percent(70)).into_iter().chain(other) {
+        let at = from.saturating_sub(dice.time(SECOND, 10 * SECOND));
+        let block = [
+            ("at", span(at)),
+            ("for", span(until - at + dice.time(5 * SECOND, 30 * SECOND))),
+            ("wall_clock", host.into()),
+            ("offset", dice.pick(&["-1h", "-5m", "-5m", "-10s", "10s", "5m"]).into()),
+        ];
+        add(document, "fault", table(block));
     }
 }
 
@@ -75,8 +104,14 @@ impl ApplicationTarget {
         let mut generated =
             with_arrivals.or_else(|| drawn.next()).expect("the attempts do not end");
         generated.document.0.remove("expect");
+        // The attempt has named its own seed.
+        generated.document.0.insert("title".into(), self.target.title(seed).into());
         if let Some(spec) = parse(&generated.document) {
             self.add_hazards(&mut generated.document, &spec, &mut Draws::new(seed).of(STREAM));
+        }
+        if let Some(spec) = parse(&generated.document) {
+            let dice = &mut Draws::new(seed).of(COINCIDENCE_STREAM);
+            add_coinciding_clock(&mut generated.document, &spec, dice);
         }
         Generated { seed, ..generated }
     }

@@ -68,6 +68,10 @@ impl Target {
         (1..ATTEMPTS_MAX).map(|_| draw()).find(is_valid).unwrap_or_else(draw)
     }
 
+    pub(super) fn title(&self, seed: u64) -> String {
+        format!("{} with random faults, seed {seed}", self.spec.root().name)
+    }
+
     /// In a federation, the faults strike one datacenter and the WAN.
     fn draw(&self, seed: u64, draws: &Draws) -> Generated {
         let index = draws.of(DATACENTER).index(self.spec.datacenters.len());
@@ -101,8 +105,7 @@ impl Target {
                 declare_damage(datacenter, part);
             }
         });
-        let title = format!("{} with random faults, seed {seed}", self.spec.root().name);
-        document.0.insert("title".into(), title.into());
+        document.0.insert("title".into(), self.title(seed).into());
         document.0.insert("description".into(), "Made by sim swarm.".into());
         document.0.insert("duration".into(), span(end));
         Generated { seed, document, labels }

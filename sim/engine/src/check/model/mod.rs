@@ -40,6 +40,7 @@ mod step;
 mod streams;
 mod suspicion;
 mod table;
+mod transfers;
 mod wire;
 
 use uwasa_core::io::Output;
@@ -68,7 +69,7 @@ enum Stop {
 
 const PAGE: &str = "docs/protocol.md";
 /// The section of it that each part of the model begins with.
-const SECTIONS: [(&str, &str); 22] = [
+const SECTIONS: [(&str, &str); 23] = [
     ("arrival", "missed-events"),
     ("commands", "joining"),
     ("conflict", "name-conflicts"),
@@ -91,6 +92,7 @@ const SECTIONS: [(&str, &str); 22] = [
     ("streams", "pushpull"),
     ("suspicion", "suspicion"),
     ("table", "member-states"),
+    ("transfers", "application-messages"),
 ];
 
 impl Stop {

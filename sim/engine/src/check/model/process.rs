@@ -185,6 +185,7 @@ impl Process {
             self.report_changes(step)?;
         }
         self.drop_unsent(step)?;
+        self.check_given_up(step)?;
         self.advance_search(step.now + 1, step)?;
         self.end_forced_leaves(step);
         self.allow_internal_replies(step)?;
@@ -235,7 +236,11 @@ impl Process {
             Cause::Accepted(id) => self.on_accepted(id, step),
             Cause::Connected(id) => self.on_connected(id, step),
             Cause::Data(id, bytes) => self.on_data(id, &bytes, step),
-            Cause::Closed(id) => self.on_closed(id, step),
+            Cause::Finished(id) => {
+                self.streams.transfers.on_finished(id, step.now);
+                self.on_closed(id, step)
+            }
+            Cause::Failed(id) => self.on_closed(id, step),
             Cause::Command(op, command) => {
                 if let Command::Join { seeds, replay_events } = &command {
                     self.on_seed_list(seeds, false, step);
@@ -251,6 +256,10 @@ impl Process {
             }
             Cause::Message(to, payload) => {
                 let member = self.record(&to, step).and_then(|it| self.table.get(it.0));
+                if let Some(member) = member.filter(|_| payload.len() > 1_024) {
+                    self.streams.transfers.accept(member.profile.node, payload, step.now);
+                    return Ok(());
+                }
                 member.map_or(Ok(()), |it| messages::check_sent((&to, it.addr()), &payload, step))
             }
             Cause::TestPath(member) => self.test_path(member, step),

@@ -25,7 +25,9 @@ pub(super) enum Cause {
     Accepted(StreamId),
     Connected(StreamId),
     Data(StreamId, Bytes),
-    Closed(StreamId),
+    /// The peer has ended its direction in order.
+    Finished(StreamId),
+    Failed(StreamId),
     Command(u64, Command),
     RejoinSeeds(u64, Vec<SocketAddr>),
     Message(String, Vec<u8>),
@@ -42,7 +44,7 @@ impl Cause {
             Self::Datagram(..) => "a datagram",
             Self::Accepted(_) | Self::Connected(_) => "a new stream",
             Self::Data(..) => "data on a stream",
-            Self::Closed(_) => "the end of a stream",
+            Self::Finished(_) | Self::Failed(_) => "the end of a stream",
             Self::Command(..) => "a command",
             Self::RejoinSeeds(..) => "a check of its seeds",
             Self::Message(..) => "a message of its application",
@@ -86,6 +88,8 @@ pub(super) struct Outputs {
     pub(super) lines: Vec<Record>,
     /// What the application gets from others, with their names.
     pub(super) messages: Vec<(String, Vec<u8>)>,
+    /// The members whose messages the node gives up, with their number, and whether it names a failure.
+    pub(super) given_up: Vec<(Box<str>, usize, bool)>,
     /// The number of Lamport times that the node reports as lost.
     pub(super) lost_events: u64,
     /// The pings that the node reports as answered.
@@ -121,7 +125,8 @@ impl Recording {
                 StreamInput::Accepted { .. } => Cause::Accepted(*id),
                 StreamInput::Connected => Cause::Connected(*id),
                 StreamInput::Data(bytes) => Cause::Data(*id, Bytes::copy_from_slice(bytes)),
-                StreamInput::Finished | StreamInput::Failed(_) => Cause::Closed(*id),
+                StreamInput::Finished => Cause::Finished(*id),
+                StreamInput::Failed(_) => Cause::Failed(*id),
             },
         };
         self.0 = Some(Call { now, cause, outputs: Outputs::default() });
@@ -146,6 +151,9 @@ impl Recording {
         let Some(Call { outputs, .. }) = &mut self.0 else { return };
         match *note {
             Note::EventsLost { count } => outputs.lost_events += count,
+            Note::MessagesGivenUp { ref to, count, ref failure } => {
+                outputs.given_up.push((to.clone(), count, failure.is_some()));
+            }
             Note::PathAcked { node } => outputs.acked.push((Transport::Udp, node)),
             Note::StreamPinged { node, outcome: StreamPing::Acked } => {
                 outputs.acked.push((Transport::Tcp, node))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
-use uwasa_core::internal::Correction;
+use uwasa_core::internal::{Correction, transfer_to};
 use uwasa_core::io::StreamId;
 use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
 use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
@@ -22,6 +22,7 @@ use super::healing::{STANDING, seed_list};
 use super::members::Change;
 use super::process::{Duty, Process, witness};
 use super::step::{Effect, Step, Transport};
+use super::transfers::{self, Transfers};
 use super::{Stop, Verdict};
 
 /// How far ahead of its clock a node refutes an intent that it finds in a state.
@@ -69,6 +70,8 @@ pub(super) struct Streams {
     period_end: Nanos,
     /// How many absent members have returned.
     pub(super) returns: usize,
+    /// The streams that carry the application's messages are not among the open ones.
+    pub(super) transfers: Transfers,
 }
 
 impl Stream {
@@ -126,6 +129,9 @@ impl Process {
     }
 
     pub(super) fn on_dial(&mut self, id: StreamId, to: SocketAddr, step: &Step<'_>) -> Verdict {
+        if let Some(member) = transfer_to(step.node, id) {
+            return self.on_transfer_dial(id, member, to, step);
+        }
         // The pings of absent members and of namesakes have limits of their own.
         let pinged_by = step.now + 2 * duration_nanos(step.config.probe_timeout).max(SECOND);
         let stream = Stream {
@@ -168,10 +174,15 @@ impl Process {
 
     pub(super) fn on_finish(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
         self.streams.renew(id, Role::Over, step);
-        if is_dialed(id) { self.on_closed(id, step) } else { Ok(()) }
+        if is_dialed(id) && !self.streams.transfers.has(id) {
+            self.on_closed(id, step)
+        } else {
+            Ok(())
+        }
     }
 
     pub(super) fn on_closed(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
+        self.streams.transfers.on_closed(id, step.now);
         let Some(stream) = self.streams.open.remove(&id).filter(|_| is_dialed(id)) else {
             return Ok(());
         };
@@ -232,6 +243,10 @@ impl Process {
     }
 
     pub(super) fn on_connected(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
+        if self.streams.transfers.has(id) {
+            let sent = self.take_sent(id, step);
+            return self.streams.transfers.check_sent(id, sent.as_ref(), step);
+        }
         if !self.streams.open.contains_key(&id) {
             return Ok(());
         }
@@ -256,6 +271,10 @@ impl Process {
     }
 
     pub(super) fn on_data(&mut self, id: StreamId, bytes: &[u8], step: &mut Step<'_>) -> Verdict {
+        if self.streams.transfers.has(id) {
+            let reply = self.codec.read(&mut StreamReader::outbound(), bytes, false, step.config);
+            self.streams.transfers.on_reply(id, reply.ok().flatten().as_ref(), step.now);
+        }
         let Some(stream) =
             self.streams.open.get_mut(&id).filter(|it| !matches!(it.role, Role::Over))
         else {
@@ -263,6 +282,9 @@ impl Process {
         };
         let Some(read) = self.codec.read(&mut stream.reader, bytes, false, step.config).transpose()
         else {
+            if self.driver.listens && !is_dialed(id) {
+                self.streams.renew(id, Role::Inbound, step);
+            }
             return Ok(());
         };
         let (role, found) = (std::mem::replace(&mut stream.role, Role::Over), stream.found);
@@ -281,6 +303,9 @@ impl Process {
         match (role, message.kind()) {
             (Role::Inbound, MessageType::Ping) => {
                 self.on_stream_ping(message.body(), reply.as_ref(), step)?
+            }
+            (Role::Inbound, MessageType::User) => {
+                transfers::check_received(id, &message, reply.as_ref(), step)?
             }
             (Role::Ping(_) | Role::Attempt(_), MessageType::Ack) => {
                 self.on_stream_ack(id, role, message.body(), step)?
@@ -506,6 +531,7 @@ impl Process {
 
     pub(super) fn stream_duties(&self, duty: &mut Duty, step: &Step<'_>) {
         self.streams.open.values().for_each(|it| duty.add(it.deadline, "reset a stream"));
+        self.streams.transfers.duties(duty, step);
         let period = period(self.table.len_max, step);
         let peers = self
             .table

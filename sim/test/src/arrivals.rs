@@ -1,0 +1,198 @@
+//! Checks the promise of docs/embedding/README.md, "When a message arrives", in every simulation of an application.
+
+use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use uwasa_app::budget::BYTES_MAX;
+use uwasa_core::internal::fits_datagram;
+use uwasa_core::time::{SECOND, duration_nanos};
+use uwasa_core::trace::MemberStatus;
+use uwasa_sim_engine::world::application::Context;
+use uwasa_sim_engine::world::guest::Checked;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
+
+use crate::invariants::fault_spans;
+
+pub(crate) const NAME: &str = "an accepted message arrives";
+/// The bounds of the promise.
+const LOSS_PPM_MAX: u32 = 20_000;
+const BANDWIDTH_MIN: u64 = 128 << 10;
+
+/// The messages from one host to another that must still arrive.
+#[derive(Default)]
+struct Debt {
+    /// By their fingerprints, with the times at which they were accepted.
+    messages: BTreeMap<u64, Vec<Nanos>>,
+    /// When the debt began, or a message last arrived.
+    progress_at: Nanos,
+    /// Since when the sender has had no message for the receiver.
+    let_go_at: Option<Nanos>,
+}
+
+impl Debt {
+    /// `flight`: the longest way through the network. `stall`: the longest time between two arrivals.
+    fn judge(
+        &mut self,
+        now: Nanos,
+        is_held: bool,
+        flight: Nanos,
+        stall: Nanos,
+    ) -> Option<&'static str> {
+        self.let_go_at = self.let_go_at.or(Some(now)).filter(|_| !is_held);
+        if self.let_go_at.is_some_and(|at| now - at > flight) {
+            return Some("is lost");
+        }
+        (now - self.progress_at > stall).then_some("is stuck")
+    }
+}
+
+pub(crate) struct Arrivals {
+    hosts: BTreeMap<String, NodeIndex>,
+    faults: Vec<(Nanos, Nanos)>,
+    debts: BTreeMap<(NodeIndex, NodeIndex), Debt>,
+    /// When the debts are checked next.
+    pub(crate) due: Nanos,
+    pub(crate) finding: Checked,
+}
+
+/// Payloads can be megabytes long, so only their ends count.
+fn fingerprint(payload: &[u8]) -> u64 {
+    let (mut hasher, len) = (DefaultHasher::new(), payload.len());
+    (len, &payload[..len.min(64)], &payload[len.saturating_sub(64)..]).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Whether the sender shows the receiver as alive at its present address, and a good line connects them.
+fn is_reachable((from, to): (NodeIndex, NodeIndex), context: &Context<'_>) -> bool {
+    let (Some(sender), Some(receiver)) =
+        (&context.nodes[from as usize], &context.nodes[to as usize])
+    else {
+        return false;
+    };
+    let (topology, scenario) = (&context.fabric.topology, context.scenario);
+    let addr =
+        sender.member(receiver.id(), context.pool).filter(|it| it.status == MemberStatus::Alive);
+    let host = addr.and_then(|it| topology.resolve(from, it.profile.socket_addr()));
+    let is_good = |(from, to)| {
+        context.fabric.presence(from).takes_input()
+            && !topology.is_blocked(from, to)
+            && !topology.is_stream_blocked(from, to)
+            && topology.link(from, to).loss_ppm <= LOSS_PPM_MAX
+            && topology.mean_delay(from, to)
+                < scenario.config.tcp_timeout.as_secs_f64() * 1e9 / 20.0
+    };
+    host.is_some_and(|it| it.node == to)
+        && sender.keyring() == receiver.keyring()
+        && !(1..BANDWIDTH_MIN).contains(&scenario.network.bandwidth)
+        && [(from, to), (to, from)].into_iter().all(is_good)
+}
+
+impl Arrivals {
+    pub(crate) fn new(scenario: &Scenario) -> Self {
+        let hosts = (0..scenario.members_len()).map(|it| (scenario.protocol_name(it).into(), it));
+        Self {
+            hosts: hosts.collect(),
+            faults: fault_spans(scenario).collect(),
+            debts: BTreeMap::new(),
+            due: Nanos::MAX,
+            finding: Checked::default(),
+        }
+    }
+
+    /// The end of the last fault that has begun.
+    fn calm_from(&self, now: Nanos) -> Nanos {
+        self.faults.iter().filter(|it| it.0 <= now).map(|it| it.1).max().unwrap_or(0)
+    }
+
+    pub(crate) fn on_accepted(
+        &mut self,
+        from: NodeIndex,
+        name: &str,
+        payload: &[u8],
+        context: &Context<'_>,
+    ) {
+        let (now, scenario) = (context.fabric.now, context.scenario);
+        let Some(&to) = self.hosts.get(name) else { return };
+        let may_be_lost = context.fabric.topology.link(from, to).loss_ppm > 0
+            && fits_datagram(&scenario.config, scenario.protocol_name(from), name, payload.len());
+        if may_be_lost || self.calm_from(now) >= now || !is_reachable((from, to), context) {
+            return;
+        }
+        let debt = self
+            .debts
+            .entry((from, to))
+            .or_insert_with(|| Debt { progress_at: now, ..Debt::default() });
+        debt.messages.entry(fingerprint(payload)).or_default().push(now);
+        debt.let_go_at = None;
+        self.due = self.due.min(now + SECOND);
+    }
+
+    pub(crate) fn on_arrived(&mut self, from: &str, to: NodeIndex, payload: &[u8], now: Nanos) {
+        let Some(&from) = self.hosts.get(from) else { return };
+        let Some(debt) = self.debts.get_mut(&(from, to)) else { return };
+        debt.progress_at = now;
+        let key = fingerprint(payload);
+        if debt.messages.get_mut(&key).is_some_and(|it| it.pop().is_some() && it.is_empty()) {
+            debt.messages.remove(&key);
+        }
+        if debt.messages.is_empty() {
+            self.debts.remove(&(from, to));
+        }
+    }
+
+    pub(crate) fn on_stopped(&mut self, host: NodeIndex) {
+        self.debts.retain(|&(from, to), _| from != host && to != host);
+    }
+
+    /// `is_held`: whether a host still has messages for the member of a name.
+    pub(crate) fn check(
+        &mut self,
+        is_held: impl Fn(NodeIndex, &str) -> bool,
+        context: &Context<'_>,
+    ) {
+        let (now, scenario) = (context.fabric.now, context.scenario);
+        let (calm_from, timeout) =
+            (self.calm_from(now), duration_nanos(scenario.config.tcp_timeout));
+        // All that the sender may queue can be ahead of a message on its line.
+        let line = (BYTES_MAX as u64 * SECOND).checked_div(scenario.network.bandwidth).unwrap_or(0);
+        self.debts.retain(|&(from, to), debt| {
+            if calm_from > 0 {
+                debt.messages.retain(|_, times| {
+                    times.retain(|at| *at > calm_from);
+                    !times.is_empty()
+                });
+            }
+            let Some(at) = debt.messages.values().flatten().min().copied() else { return false };
+            if !is_reachable((from, to), context) {
+                return false;
+            }
+            let is_held = is_held(from, scenario.protocol_name(to)) || context.fabric.uplinks.backlog(from, now) > 0;
+            if let Some(fate) = debt.judge(now, is_held, timeout.max(10 * SECOND), 12 * timeout.max(10 * SECOND) + 2 * line) {
+                let ([from, to], at) = ([from, to].map(|it| scenario.node_name(it)), at / SECOND);
+                let text = format!("a message from {from} to {to}, accepted at {at} s, {fate} without a fault. This is a bug in uwasa");
+                self.finding.exercised = 1;
+                self.finding.first.get_or_insert((now, text));
+            }
+            true
+        });
+        let is_over = self.debts.is_empty() || self.finding.first.is_some();
+        self.due = if is_over { Nanos::MAX } else { now + SECOND };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_is_lost_after_its_sender_lets_go_and_stuck_if_it_never_does() {
+        let verdicts = |held: [bool; 4]| {
+            let mut debt = Debt::default();
+            Vec::from_iter(
+                [1, 7, 13, 21].into_iter().zip(held).map(|it| debt.judge(it.0, it.1, 5, 20)),
+            )
+        };
+        assert_eq!(verdicts([true, false, false, false])[..3], [None, None, Some("is lost")]);
+        assert_eq!(verdicts([false, true, false, true]), [None, None, None, Some("is stuck")]);
+    }
+}
