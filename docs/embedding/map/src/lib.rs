@@ -1,6 +1,7 @@
 //! A replicated map whose entries expire. The last write wins, and anti-entropy repairs what was lost.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,10 @@ const KEPT_MS: u64 = 2 * TTL_MAX.as_millis() as u64;
 const BYTES_MAX: usize = 3 << 20;
 const BUCKETS: usize = 64;
 const SYNC: u64 = 0;
+/// An answer ends with the bucket that takes it beyond this size. The asker then asks for the rest, so nothing piles up on a slow line.
+const PAGE_BYTES: usize = 64 << 10;
+/// How long a member waits for the next page before it turns to another peer.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The greater one wins. Times are Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, PartialOrd, Serialize, Deserialize)]
@@ -25,9 +30,11 @@ pub struct Entry {
 
 #[derive(Serialize, Deserialize)]
 enum Message {
-    /// Asks for the buckets whose hashes differ from these.
-    Digest(Vec<u64>),
+    /// Asks for the buckets from this one on whose hashes differ.
+    Digest(usize, Vec<u64>),
     Entries(Vec<(String, Entry)>),
+    /// The answer to a digest. It covers these buckets.
+    Page(Range<usize>, Vec<(String, Entry)>),
 }
 
 pub struct Map {
@@ -35,11 +42,19 @@ pub struct Map {
     digest: [u64; BUCKETS],
     bytes: usize,
     is_saved: bool,
+    /// The page that it waits for: from which peer, from which bucket on, and until when.
+    awaited: Option<(String, usize, Duration)>,
 }
 
 impl Default for Map {
     fn default() -> Self {
-        Self { entries: BTreeMap::new(), digest: [0; BUCKETS], bytes: 0, is_saved: true }
+        Self {
+            entries: BTreeMap::new(),
+            digest: [0; BUCKETS],
+            bytes: 0,
+            is_saved: true,
+            awaited: None,
+        }
     }
 }
 
@@ -105,6 +120,25 @@ impl Map {
             }
         }
     }
+
+    fn ask(&self, peer: &str, first: usize, cx: &mut Context) {
+        // If the queue is full, the timer asks again.
+        _ = cx.send(peer, encode(&Message::Digest(first, self.digest.into())));
+    }
+
+    fn page(&self, first: usize, theirs: &[u64]) -> Message {
+        let mut buckets = vec![Vec::new(); BUCKETS];
+        self.entries.iter().for_each(|it| buckets[bucket(it.0)].push(it));
+        let (mut end, mut bytes, mut entries) = (first, 0, Vec::new());
+        while end < BUCKETS && bytes < PAGE_BYTES {
+            if theirs.get(end) != Some(&self.digest[end]) {
+                bytes += encode(&buckets[end]).len();
+                entries.extend(buckets[end].iter().map(|it| (it.0.clone(), it.1.clone())));
+            }
+            end += 1;
+        }
+        Message::Page(first..end, entries)
+    }
 }
 
 impl Application for Map {
@@ -119,8 +153,10 @@ impl Application for Map {
         let old = self.entries.iter().filter(|it| it.1.written < oldest);
         Vec::from_iter(old.map(|it| it.0.clone())).iter().for_each(|key| self.set(key, None));
         self.save(cx);
-        if let Some(peer) = peers.get(cx.random() as usize % peers.len().max(1)) {
-            _ = cx.send(peer.name(), encode(&Message::Digest(self.digest.into())));
+        self.awaited.take_if(|it| it.2 <= cx.now());
+        let peer = peers.get(cx.random() as usize % peers.len().max(1));
+        if let (Some(peer), None) = (peer, &self.awaited) {
+            self.ask(peer.name(), 0, cx);
         }
         cx.set_timer(SYNC, Duration::from_millis(500));
     }
@@ -129,17 +165,18 @@ impl Application for Map {
         let Event::Message { from, payload, .. } = event else { return };
         match rmp_serde::from_slice(payload) {
             Ok(Message::Entries(entries)) => self.merge(entries, cx),
-            Ok(Message::Digest(theirs)) if theirs != self.digest => {
-                let mut buckets = vec![Vec::new(); BUCKETS];
-                for (key, entry) in &self.entries {
-                    let at = bucket(key);
-                    if theirs.get(at) != Some(&self.digest[at]) {
-                        buckets[at].push((key.clone(), entry.clone()));
+            Ok(Message::Digest(first, theirs)) if first > 0 || theirs != self.digest => {
+                _ = cx.send(from, encode(&self.page(first, &theirs)));
+            }
+            Ok(Message::Page(buckets, entries)) => {
+                self.merge(entries, cx);
+                // It follows one peer at a time. Two would send the same buckets.
+                if self.awaited.as_ref().is_none_or(|it| (&it.0, it.1) == (from, buckets.start)) {
+                    let next = (from.clone(), buckets.end, cx.now() + PAGE_TIMEOUT);
+                    self.awaited = (buckets.end < BUCKETS).then_some(next);
+                    if self.awaited.is_some() {
+                        self.ask(from, buckets.end, cx);
                     }
-                }
-                // If the queue is full, it will ask again.
-                for entries in buckets.into_iter().filter(|it| !it.is_empty()) {
-                    _ = cx.send(from, encode(&Message::Entries(entries)));
                 }
             }
             _ => {}

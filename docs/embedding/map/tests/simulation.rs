@@ -47,16 +47,25 @@ fn halves_that_both_wrote_agree_within_10_s_of_their_merge() -> Result<(), Error
     Ok(())
 }
 
-#[test]
-fn a_new_member_has_10_000_entries_within_2_s() -> Result<(), Error> {
-    let has_all = |cluster: &Cluster<Map>| match cluster.node("host3").map(|it| it.entries.len()) {
-        count if cluster.now() < 32 * S || count == Some(10_000) => Ok(()),
+/// The entries take 2.3 MB.
+fn a_new_member_has_10_000_entries(bandwidth: &str, within: Duration) -> Result<(), Error> {
+    let has_all = move |all: &Cluster<Map>| match all.node("host3").map(|it| it.entries.len()) {
+        count if all.now() < 30 * S + within || count == Some(10_000) => Ok(()),
         count => Err(format!("host3 has {count:?} entries")),
     };
-    let map = simulation(
-        "nodes = 3\nnetwork.bandwidth = '12MB/s'\nnode = [{ name = 'host3', at = '30s' }]",
-    );
+    let late = "node = [{ name = 'host3', at = '30s' }]";
+    let map = simulation(&format!("nodes = 3\nnetwork.bandwidth = '{bandwidth}'\n{late}"));
     let map = map.calls(10 * S..11 * S, S, |map, cx| fill(map, 5_000, cx));
     map.always("it has all", has_all).run()?.assert_passed();
     Ok(())
+}
+
+#[test]
+fn a_new_member_has_10_000_entries_within_2_s() -> Result<(), Error> {
+    a_new_member_has_10_000_entries("12MB/s", 2 * S)
+}
+
+#[test]
+fn on_a_slow_line_it_has_them_in_twice_the_time_that_their_bytes_need() -> Result<(), Error> {
+    a_new_member_has_10_000_entries("200kB/s", 23 * S)
 }
