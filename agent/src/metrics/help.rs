@@ -74,6 +74,12 @@ const KNOWN: &[(&str, &str)] = &[
     ("telemetry.prometheus.refused", "Prometheus connections evicted for new ones"),
     ("uwasa.datagrams", "Packets received"),
     ("uwasa.events.missed", "Missed user events that the peer no longer had at a rejoin"),
+    (
+        "uwasa.messages.delayed",
+        "Times that the messages of an embedded member had to be sent again",
+    ),
+    ("uwasa.messages.given_up", "Messages that an embedded member has given up"),
+    ("uwasa.messages.refused", "Streams of messages refused because the application was behind"),
     ("uwasa.search.answers", "Members that answered a search for reachable members"),
     ("uwasa.search.pings", "Pings of searches for reachable members"),
 ];
