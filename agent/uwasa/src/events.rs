@@ -106,7 +106,7 @@ impl Listener for Publisher {
     fn is_busy(&self) -> bool {
         let state = self.0.lock();
         let are_all_full = state.readers.values().all(Reader::is_full);
-        state.readers.values().any(|it| it.is_full() && (are_all_full || it.is_reading()))
+        state.readers.values().any(|it| it.slows_senders(are_all_full))
     }
 }
 
@@ -124,7 +124,8 @@ impl Drop for Publisher {
 ///
 /// It never delays gossip, and does not keep the member running. A reader that is 4,096 events behind gets those, and then
 /// [`Event::Lagged`] in place of the rest. Messages do not count for that. Their senders wait while a reader is 56 MiB behind, so
-/// drop an `Events` that you do not read. A reader that has stopped for 10 s while another goes on misses messages instead.
+/// drop an `Events` that you do not read. A reader that has stopped for a minute, or for 10 s while another goes on, misses
+/// messages instead.
 #[derive(Debug)]
 pub struct Events {
     hub: Arc<Hub>,

@@ -16,6 +16,8 @@ const EVENTS_URGENT: usize = 1_024;
 const BUSY_BYTES: usize = BYTES_MAX - (8 << 20);
 /// A reader that has taken nothing for so long may have been forgotten, and must not stop the messages of the other readers.
 const IDLE: Duration = Duration::from_secs(10);
+/// After this time it stops no sender either. Nobody may ever read it, or its task may itself wait in `send` for a member that waits.
+const ABANDONED: Duration = Duration::from_secs(60);
 /// An empty queue keeps room for this many events.
 const KEPT: usize = 16;
 
@@ -62,8 +64,10 @@ impl Reader {
         self.message_bytes > BUSY_BYTES
     }
 
-    pub(crate) fn is_reading(&self) -> bool {
-        self.is_application || self.read_at.elapsed() < IDLE
+    /// Whether senders must wait for it. `is_last`: no other reader has room for their messages.
+    pub(crate) fn slows_senders(&self, is_last: bool) -> bool {
+        let limit = if is_last { ABANDONED } else { IDLE };
+        self.is_full() && (self.is_application || self.read_at.elapsed() < limit)
     }
 
     /// If that makes it miss a message, returns how many it has missed so far.
@@ -108,5 +112,22 @@ impl Reader {
         }
         self.message_bytes -= cost(&event).unwrap_or(0);
         Some(event)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reader_that_nobody_reads_does_not_stop_its_senders_for_good() {
+        let mut reader = Reader { message_bytes: BYTES_MAX, ..Reader::new() };
+        assert!(reader.slows_senders(true));
+        reader.read_at -= IDLE;
+        assert!(reader.slows_senders(true) && !reader.slows_senders(false));
+        reader.read_at -= ABANDONED - IDLE;
+        assert!(!reader.slows_senders(true));
+        reader.is_application = true;
+        assert!(reader.slows_senders(false));
     }
 }

@@ -136,9 +136,6 @@ impl Node {
             if queue.addr.replace(to) != Some(to) {
                 (queue.receiver, queue.failures) = (Receiver::Unknown, 0);
             }
-            if queue.failures <= 1 {
-                queue.tried_below = bulk.next;
-            }
             let (mut datagrams, mut bytes) = (Vec::new(), 0);
             while bytes < MUTE_BYTES
                 && let Some(payload) = queue.pop_datagram()
@@ -147,6 +144,9 @@ impl Node {
                 datagrams.push(payload);
             }
             if datagrams.is_empty() {
+                if queue.failures <= 1 {
+                    queue.tried_below = bulk.next;
+                }
                 bulk.open += 1;
                 (queue.stage, queue.sent) = (Stage::Open(StreamId(2 * self.streams.dialed + 2)), 0);
                 self.dial(Role::Bulk { node }, to, self.now + self.config.tcp_timeout, turn);

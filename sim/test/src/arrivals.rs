@@ -17,6 +17,9 @@ pub(crate) const NAME: &str = "an accepted message arrives";
 /// The bounds of the promise.
 const LOSS_PPM_MAX: u32 = 20_000;
 const BANDWIDTH_MIN: u64 = 128 << 10;
+/// The transfers of a simulated host take turns in chunks of this size, and it has at most this many.
+const CHUNK_BYTES: u32 = 16 << 10;
+const STREAMS_MAX: u32 = 64;
 
 /// The messages from one host to another that must still arrive.
 #[derive(Default)]
@@ -81,7 +84,13 @@ fn is_reachable((from, to): (NodeIndex, NodeIndex), context: &Context<'_>) -> bo
             && topology.mean_delay(from, to)
                 < scenario.config.tcp_timeout.as_secs_f64() * 1e9 / 20.0
     };
+    // A simulated receiver gives up unless its transfer gets a turn on the sender's line within `tcp_timeout`.
+    let turn = (scenario.members_len() - 1).min(STREAMS_MAX) * CHUNK_BYTES;
+    let is_slow = (1..u64::from(turn) * SECOND
+        / duration_nanos(scenario.config.tcp_timeout).max(1))
+        .contains(&scenario.network.bandwidth);
     host.is_some_and(|it| it.node == to)
+        && !is_slow
         && sender.keyring() == receiver.keyring()
         && !(1..BANDWIDTH_MIN).contains(&scenario.network.bandwidth)
         && [(from, to), (to, from)].into_iter().all(is_good)
@@ -112,7 +121,10 @@ impl Arrivals {
         context: &Context<'_>,
     ) {
         let (now, scenario) = (context.fabric.now, context.scenario);
-        let Some(&to) = self.hosts.get(name) else { return };
+        // A host that claims another's name cannot be told from that one when its message arrives.
+        let Some(&to) = self.hosts.get(name).filter(|_| from < scenario.members_len()) else {
+            return;
+        };
         let may_be_lost = context.fabric.topology.link(from, to).loss_ppm > 0
             && fits_datagram(&scenario.config, scenario.protocol_name(from), name, payload.len());
         if may_be_lost || self.calm_from(now) >= now || !is_reachable((from, to), context) {

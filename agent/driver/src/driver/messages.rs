@@ -30,8 +30,16 @@ pub(super) fn delayed(to: &str, failure: &JoinFailure, narrator: &mut Narrator) 
     }
 }
 
-pub(super) fn given_up(to: &str, count: usize, failure: Option<JoinFailure>) {
+pub(super) fn given_up(
+    to: &str,
+    count: usize,
+    failure: Option<JoinFailure>,
+    narrator: &mut Narrator,
+) {
     counter!("uwasa.messages.given_up").increment(count as u64);
+    if !narrator.peer_errors.may_log(Level::WARN) {
+        return;
+    }
     let reason = failure
         .map_or_else(|| "it is no longer listed, or this member stops".into(), |it| reason(&it));
     let noun = if count == 1 { "message" } else { "messages" };

@@ -60,7 +60,7 @@ impl Driver {
                     messages::delayed(&to, &failure, &mut self.narrator)
                 }
                 Note::MessagesGivenUp { to, count, failure } => {
-                    messages::given_up(&to, count, failure)
+                    messages::given_up(&to, count, failure, &mut self.narrator)
                 }
                 Note::MessagesRefused { from } => messages::refused(&from, &mut self.narrator),
                 Note::Unanswered { nodes } => self.unanswered = nodes,

@@ -34,6 +34,8 @@ pub(super) enum Receiver {
     Busy,
     /// It gives no answer. It may be of 0.1.4, which takes short messages only in datagrams.
     Mute,
+    /// All attempts have failed. The short messages below `tried_below` go in datagrams, and then it is asked again.
+    Unreachable,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -74,7 +76,7 @@ impl Queue {
         let is_ready = self.receiver == Receiver::Ready;
         let count_max = match self.receiver {
             Receiver::Ready => PAYLOADS_MAX,
-            Receiver::Unknown | Receiver::Mute => OLD_PAYLOADS_MAX,
+            Receiver::Unknown | Receiver::Mute | Receiver::Unreachable => OLD_PAYLOADS_MAX,
             Receiver::Busy => 0,
         };
         let mut bytes = 0;
@@ -88,7 +90,12 @@ impl Queue {
 
     /// Takes the next message, if it must go in a datagram.
     pub(super) fn pop_datagram(&mut self) -> Option<Bytes> {
-        self.items.front().filter(|it| it.is_short && self.receiver == Receiver::Mute)?;
+        let next = self.items.front()?;
+        if self.receiver == Receiver::Unreachable && next.number >= self.tried_below {
+            self.receiver = Receiver::Unknown;
+        }
+        let takes_no_stream = matches!(self.receiver, Receiver::Mute | Receiver::Unreachable);
+        (next.is_short && takes_no_stream).then_some(())?;
         self.items.pop_front().map(|it| it.payload)
     }
 
@@ -98,8 +105,23 @@ impl Queue {
         let (before, below) = (self.items.len(), self.tried_below);
         self.items.retain(|it| it.number >= below || (is_alive && it.is_short));
         let has_kept = self.items.front().is_some_and(|it| it.number < below);
-        self.receiver = if has_kept { Receiver::Mute } else { Receiver::Unknown };
+        self.receiver = if has_kept { Receiver::Unreachable } else { Receiver::Unknown };
         self.failures = 0;
         before - self.items.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_messages_of_failed_attempts_fall_back_to_datagrams() {
+        let item = |number| Item { number, payload: Bytes::new(), is_short: true };
+        let mut queue =
+            Queue { items: (0..3).map(item).collect(), tried_below: 2, ..Queue::default() };
+        assert_eq!(queue.give_up(true), 0);
+        assert_eq!(core::iter::from_fn(|| queue.pop_datagram()).count(), 2);
+        assert_eq!((queue.receiver, queue.items.len()), (Receiver::Unknown, 1));
     }
 }

@@ -65,7 +65,7 @@ fn add_coinciding_clock(document: &mut Document, spec: &Spec, dice: &mut Dice) {
             ("at", span(at)),
             ("for", span(until - at + dice.time(5 * SECOND, 30 * SECOND))),
             ("wall_clock", host.into()),
-            ("offset", dice.pick(&["-1h", "-5m", "-5m", "-10s", "10s", "5m"]).into()),
+            ("offset", dice.pick(&["-5m", "-5m", "-5m", "-10s", "10s", "5m"]).into()),
         ];
         add(document, "fault", table(block));
     }

@@ -11,6 +11,7 @@ use crate::net::fabric::{Fabric, LOOPBACK_DELAY};
 use crate::net::link::draw_delay;
 use crate::net::retransmit::recovery_time;
 
+/// A receiver sees progress only once per chunk, whereas a real one sees it with each segment.
 pub(super) const CHUNK_BYTES: usize = 16 * 1_024;
 
 impl Streams {

@@ -45,11 +45,10 @@ pub(super) fn judge(scenario: &Datacenter, results: &[SeedResult]) -> Vec<Invari
         return Vec::new();
     }
     if results[0].invariants.iter().any(|it| it.name == check::PANIC) {
-        return results[0]
-            .invariants
-            .iter()
-            .map(|it| judge_one(it.name, scenario, results))
-            .collect();
+        // The promise about an application's messages is listed only in the seeds that break it.
+        let longest = results.iter().map(|it| &it.invariants).max_by_key(|it| it.len());
+        let names = longest.into_iter().flatten().map(|it| it.name);
+        return names.map(|name| judge_one(name, scenario, results)).collect();
     }
     // The run of a federation also has those that apply to only one of its datacenters.
     let own = check::names_for(scenario);
