@@ -39,9 +39,13 @@ mod footprint;
 pub mod http;
 mod invariant;
 mod json;
+#[doc(hidden)]
+pub mod jwt;
 pub mod local;
 #[doc(hidden)]
 pub mod lock;
+#[doc(hidden)]
+pub mod login;
 #[doc(hidden)]
 pub mod memo;
 pub mod mutant;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -54,21 +55,50 @@ enum State {
 pub(crate) struct Activity {
     state: Mutex<State>,
     eviction: Notify,
+    /// Of a connection of HTTP/2: how many of its streams are busy.
+    busy_streams: AtomicUsize,
+    /// Of a stream: its connection.
+    connection: Option<Arc<Self>>,
 }
 
 impl Activity {
+    fn new(state: State, connection: Option<Arc<Self>>) -> Arc<Self> {
+        let (state, eviction) = (Mutex::new(state), Notify::new());
+        Arc::new(Self { state, eviction, busy_streams: AtomicUsize::new(0), connection })
+    }
+
+    /// The activity of a new stream on this connection, which is busy while any of its streams is.
+    pub(crate) fn of_stream(self: &Arc<Self>) -> Arc<Self> {
+        Self::new(State::Waiting(Instant::now()), Some(Arc::clone(self)))
+    }
+
+    fn current(&self) -> State {
+        if self.busy_streams.load(Ordering::Relaxed) > 0 { State::Busy } else { *self.state() }
+    }
+
+    fn set(&self, next: State) {
+        let before = std::mem::replace(&mut *self.state(), next);
+        let Some(connection) = &self.connection else { return };
+        connection.set_waiting(Instant::now());
+        match (before == State::Busy, next == State::Busy) {
+            (false, true) => _ = connection.busy_streams.fetch_add(1, Ordering::Relaxed),
+            (true, false) => _ = connection.busy_streams.fetch_sub(1, Ordering::Relaxed),
+            _ => {}
+        }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The agent works for the peer, so the connection is not evicted.
     pub(crate) fn set_busy(&self) {
-        *self.state() = State::Busy;
+        self.set(State::Busy);
     }
 
     /// It is the peer's turn from this time on.
     pub(crate) fn set_waiting(&self, since: Instant) {
-        *self.state() = State::Waiting(since);
+        self.set(State::Waiting(since));
     }
 
     /// The peer has begun a request, or taken part of a response.
@@ -76,11 +106,21 @@ impl Activity {
         if let State::Waiting(since) = &mut *self.state() {
             *since = Instant::now();
         }
+        self.connection.iter().for_each(|it| it.note_progress());
     }
 
     /// Returns when the connection must end, because its slot went to another.
     pub(crate) async fn evicted(&self) {
         self.eviction.notified().await;
+    }
+}
+
+impl Drop for Activity {
+    /// A stream that is reset while it is busy must not keep its connection busy.
+    fn drop(&mut self) {
+        if *self.state() == State::Busy {
+            self.set_waiting(Instant::now());
+        }
     }
 }
 
@@ -135,7 +175,7 @@ impl Table {
             let clients =
                 client.map_or_else(|| open.by_client.range(..), |ip| open.by_client.range(ip..=ip));
             clients.flat_map(move |(&ip, all)| {
-                all.iter().map(move |(&serial, it)| (*it.state(), Key { listener, ip, serial }))
+                all.iter().map(move |(&serial, it)| (it.current(), Key { listener, ip, serial }))
             })
         });
         let idle = states.filter(|(state, _)| match *state {
@@ -223,12 +263,16 @@ impl Limits {
         }
         table.serial += 1;
         let key = Key { listener, ip, serial: table.serial };
-        let activity =
-            Arc::new(Activity { state: Mutex::new(State::New(now)), eviction: Notify::new() });
+        let activity = Activity::new(State::New(now), None);
         let open = &mut table.listeners[listener];
         open.all += 1;
         open.by_client.entry(ip).or_default().insert(key.serial, Arc::clone(&activity));
         Ok(Slot { pool: self.pool.clone(), key, activity })
+    }
+
+    /// The most connections of one client, and of all.
+    pub(crate) const fn sizes(&self) -> (usize, usize) {
+        (self.per_client, self.all)
     }
 
     /// Lets evicted connections close, so that a flood of new ones does not use up the descriptors first.
@@ -276,6 +320,19 @@ mod tests {
             slot
         });
         assert!(limits.admit(ip(1), now + GRACE).is_err());
+    }
+
+    #[test]
+    fn a_connection_is_busy_while_any_of_its_streams_is() {
+        let (limits, now) = (Pool::new(9).limits(1, 9), Instant::now());
+        let slot = limits.admit(ip(1), now).unwrap();
+        let [watch, other] = [(); 2].map(|()| slot.activity.of_stream());
+        watch.set_busy();
+        other.set_busy();
+        other.set_waiting(now);
+        assert!(limits.admit(ip(1), now + 60 * GRACE).is_err());
+        drop(watch);
+        assert!(limits.admit(ip(1), Instant::now() + GRACE).is_ok() && is_evicted(&slot));
     }
 
     #[test]

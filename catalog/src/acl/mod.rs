@@ -4,6 +4,8 @@
 
 mod audit;
 mod authorizer;
+mod login;
+pub(crate) mod names;
 mod object;
 mod parse;
 mod reserved;
@@ -19,6 +21,8 @@ pub use audit::{Audit, Finding};
 pub(crate) use authorizer::RulesId;
 pub use authorizer::{Authorizer, DefaultPolicy, Denied, Identity};
 pub(crate) use authorizer::{Explanation, Subject};
+#[doc(hidden)]
+pub use login::{AuthMethod, BindingRule};
 pub use object::ANONYMOUS_SECRET;
 pub(crate) use object::{
     ANONYMOUS, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, Grants, Object, Role, Token, parse_time,

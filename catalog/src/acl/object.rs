@@ -102,6 +102,9 @@ pub(crate) struct Token {
     pub(crate) is_local: bool,
     pub(crate) created: u64,
     pub(crate) expires: Option<u64>,
+    /// The name of the auth method whose login has made it, from protocol level 9; else empty.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) auth_method: String,
 }
 
 /// Any of the three.
@@ -215,6 +218,16 @@ impl Token {
             created,
             ..Self::default()
         }
+    }
+
+    /// Whether a login through this auth method has made it.
+    pub(crate) fn is_from(&self, method: &str) -> bool {
+        !self.auth_method.is_empty() && self.auth_method.eq_ignore_ascii_case(method)
+    }
+
+    /// The token as a secondary datacenter stores it. Auth methods are not replicated, and one there may have the same name.
+    pub(crate) fn replica(&self) -> Self {
+        Self { auth_method: String::new(), ..self.clone() }
     }
 
     pub(crate) fn has_expired(&self, now: impl FnOnce() -> u64) -> bool {

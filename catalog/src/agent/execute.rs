@@ -166,6 +166,8 @@ impl Agent {
             (Wait::Proposal(pending), Ok(Answer::Applied(applied))) => {
                 self.on_applied(task, pending, applied);
             }
+            // An auth method or a binding rule has changed while a login was in the log, so the login is decided again.
+            (Wait::Acl(_), Ok(Answer::Applied(Applied::Change(Ok(false))))) => self.pause(task),
             (Wait::Acl(pending), Ok(Answer::Applied(Applied::Change(applied)))) => {
                 let pretty = matches!(&*task.request, RpcRequest::Api(request) if request.pretty);
                 let reply = pending.reply(

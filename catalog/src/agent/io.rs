@@ -13,7 +13,7 @@ use crate::entry::Coordinate;
 use crate::mutant::Planted;
 use crate::rpc::{Hello, Message};
 use crate::server::{self, SessionEnd};
-use crate::{local, storage};
+use crate::{local, login, storage};
 
 /// The Consul version that an agent reports to clients.
 pub const VERSION: &str = "1.22.0";
@@ -160,6 +160,9 @@ pub enum Input {
     /// Why this client gets no certificate from `auto_encrypt`; `None` once that no longer keeps it from the servers.
     #[doc(hidden)]
     NoCertificate(Option<String>),
+    /// The answer to [`Output::Login`].
+    #[doc(hidden)]
+    Login(login::Report),
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.
@@ -201,4 +204,7 @@ pub enum Output {
     /// This client can use none of Consul's servers. It must leave, or they would keep offering its services unchecked.
     #[doc(hidden)]
     Stranded,
+    /// Loads the keys of an auth method, or verifies a signature. It ends with [`Input::Login`].
+    #[doc(hidden)]
+    Login(Box<login::Job>),
 }

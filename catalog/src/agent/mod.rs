@@ -367,6 +367,7 @@ impl Agent {
             Input::Disk(done) => self.tell_server(server::Input::Disk(done)),
             Input::Cancel(id) => self.cancel(id),
             Input::BootstrapReset(id, index) => self.on_bootstrap_reset(id, index),
+            Input::Login(report) => acl::continue_logins(self, report),
             Input::Leave => self.begin_leave(),
             Input::GossipLeft => self.on_gossip_left(),
             Input::Server(output) => self.on_server_output(output),

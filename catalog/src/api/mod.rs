@@ -35,12 +35,13 @@ mod write;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::login::LoginWrite;
 #[doc(hidden)]
 pub use crate::query::Failover;
 pub use acl::AclWrite;
 pub(crate) use acl::{AclCopy, AclReply};
 #[doc(hidden)]
-pub use acl::{AclMutation, AclRead, Links, Reference, Resolver, TemplateRead, TokenDraft};
+pub use acl::{AclMutation, AclRead, Links, LoginRead, Reference, Resolver, TemplateRead, TokenDraft};
 pub use autopilot::ClusterHealth;
 pub(crate) use extract::SETS_MAX;
 #[doc(hidden)]
@@ -226,13 +227,20 @@ impl Request {
     }
 
     /// Whether it reads or writes ACL objects.
-    pub(crate) const fn is_about_acls(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_about_acls(&self) -> bool {
         matches!(
             self.operation,
             Operation::Acl(_)
                 | Operation::Replication
                 | Operation::Read(Read { query: Query::Acl(_), .. })
         )
+    }
+
+    /// Its write, if that is a login or a logout, or changes an auth method or a binding rule.
+    pub(crate) fn login(&self) -> Option<&LoginWrite> {
+        if let Operation::Acl(write) = &self.operation { write.login() } else { None }
     }
 
     /// The accessor of the token that it reads with `?expanded`.
@@ -279,6 +287,10 @@ impl Request {
     /// The lowest protocol level of a server that understands it.
     pub(crate) fn level(&self) -> u32 {
         match &self.operation {
+            Operation::Acl(write) if write.login().is_some() => crate::entry::LOGIN_LEVEL,
+            Operation::Read(Read { query: Query::Acl(read), .. }) if read.is_about_logins() => {
+                crate::entry::LOGIN_LEVEL
+            }
             Operation::Acl(write) if write.0.has_templates() => 8,
             Operation::Read(Read { query: Query::Acl(read), .. })
                 if matches!(**read, AclRead::Templates(_)) =>

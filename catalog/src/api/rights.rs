@@ -4,6 +4,7 @@
 use super::{Operation, Operator, Query, Selection, query};
 use crate::acl::Resource::{self, Key, Node};
 use crate::acl::{Access, Authorizer, Denied, Right};
+use crate::login::LoginWrite;
 use crate::store::delta::Subject;
 use crate::store::{Scope, Store};
 
@@ -131,7 +132,9 @@ impl Operation {
     pub(crate) fn is_public(&self) -> bool {
         match self {
             Self::Operator(operator) => operator.access().is_none(),
-            Self::Acl(write) => write.is_bootstrap(),
+            Self::Acl(write) => {
+                write.is_bootstrap() || matches!(write.login(), Some(LoginWrite::Login(_)))
+            }
             Self::Replication => true,
             Self::Read(_) | Self::Write(_) | Self::Renew(_) | Self::Changes => false,
         }
@@ -145,6 +148,8 @@ impl Operation {
             Self::Operator(operator) => operator
                 .access()
                 .map_or(Ok(()), |access| caller.require(Resource::Operator.right(access, ""))),
+            // Any token may end itself.
+            Self::Acl(write) if matches!(write.login(), Some(LoginWrite::Logout)) => Ok(()),
             Self::Acl(_) => caller.require(Resource::Acl.write("")),
             // A write is judged as the change that it becomes, and the list of changes is filtered.
             Self::Write(_) | Self::Changes | Self::Replication => Ok(()),

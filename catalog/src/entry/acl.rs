@@ -5,10 +5,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::acl::{Authorizer, DefaultPolicy, Identity, Kind, Object, Subject, Token};
+use crate::acl::{AuthMethod, Authorizer, BindingRule, DefaultPolicy, Identity, Kind, Object, Subject, Token};
 
 /// The first byte of a log entry that holds an [`AclCommand`].
 pub(crate) const ACL_TAG: u8 = 0xf4;
+/// The protocol level from which a server stores auth methods, binding rules, and the auth method of a token.
+pub(crate) const LOGIN_LEVEL: u32 = 9;
 
 /// The caller of a change. Entries before it in the log may have revoked its token, or changed the rows that it touches, so
 /// every server judges the change again when it applies it.
@@ -44,6 +46,20 @@ pub(crate) enum AclChange {
     Initialize(Token),
     /// Removes and writes objects unchecked: for expiry and replication.
     Replace(Vec<(Kind, Uuid)>, Vec<Object>),
+    /// From protocol level 9.
+    Login(LoginChange),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum LoginChange {
+    PutMethod(AuthMethod),
+    /// Also deletes the rules and the tokens of the method.
+    DeleteMethod(String),
+    CreateRule(BindingRule),
+    UpdateRule(BindingRule),
+    DeleteRule(Uuid),
+    /// Creates the token of a login, if its auth method and the rules that have applied still have these modify indexes.
+    Issue { token: Token, method_index: u64, rules: Vec<(Uuid, u64)> },
 }
 
 impl AclChange {
@@ -55,7 +71,17 @@ impl AclChange {
                 !token.grants.templates.is_empty()
             }
             Self::Replace(_, objects) => objects.iter().any(Object::has_templates),
-            Self::Delete(..) => false,
+            // A login needs a higher level than templated policies do.
+            Self::Delete(..) | Self::Login(_) => false,
+        }
+    }
+
+    /// Whether a server below protocol level 9 would skip it, or drop a field of it.
+    pub(crate) fn has_logins(&self) -> bool {
+        match self {
+            Self::Login(_) => true,
+            Self::Update(Object::Token(token)) => !token.auth_method.is_empty(),
+            _ => false,
         }
     }
 }
@@ -81,6 +107,13 @@ impl AclCommand {
             AclChange::Delete(Kind::Policy, _) => "acl.policy.delete",
             AclChange::Delete(Kind::Role, _) => "acl.role.delete",
             AclChange::Delete(Kind::Token, _) => "acl.token.delete",
+            AclChange::Login(change) => match change {
+                LoginChange::PutMethod(_) => "acl.authmethod.upsert",
+                LoginChange::DeleteMethod(_) => "acl.authmethod.delete",
+                LoginChange::CreateRule(_) | LoginChange::UpdateRule(_) => "acl.bindingrule.upsert",
+                LoginChange::DeleteRule(_) => "acl.bindingrule.delete",
+                LoginChange::Issue { .. } => "acl.login",
+            },
             AclChange::Bootstrap(..) | AclChange::Initialize(_) | AclChange::Replace(..) => {
                 return None;
             }

@@ -25,7 +25,7 @@ use thiserror::Error;
 use uuid::Uuid;
 
 pub use acl::AclCommand;
-pub(crate) use acl::{ACL_TAG, AclChange, Guard};
+pub(crate) use acl::{ACL_TAG, AclChange, Guard, LOGIN_LEVEL, LoginChange};
 pub(crate) use ca::CA_LEVEL;
 #[doc(hidden)]
 pub use ca::{Ca, CaChange};

@@ -3,7 +3,7 @@
 use uuid::Uuid;
 
 use super::body::{default_tenancy, unsupported};
-use super::{AgentRequest, Ask, Outcome, Response, TokenKind};
+use super::{AgentRequest, Ask, Outcome, Response, TokenKind, target};
 use crate::acl::{
     Access, HIDDEN, Kind, NodeIdentity, Policy, Resource, ServiceIdentity, TemplatedPolicy,
     parse_time,
@@ -14,25 +14,24 @@ use crate::api::{
 };
 use crate::fields::Fields;
 
-const NO_AUTH_METHODS: &str = "there are no auth methods; create tokens with PUT /v1/acl/token";
 const NO_LEGACY: &str = "there are no legacy tokens; link a policy to the token";
 
-fn bad(text: impl std::fmt::Display) -> Response {
+pub(super) fn bad(text: impl std::fmt::Display) -> Response {
     Response::text(400, format!("Bad request: {text}"))
 }
 
 /// The text is not quoted, because a secret in the place of an accessor is a common mistake.
-fn id(what: &str, text: &str) -> Result<Uuid, Response> {
+pub(super) fn id(what: &str, text: &str) -> Result<Uuid, Response> {
     let id = Uuid::try_parse(text).ok().filter(|_| text.len() == 36);
     id.ok_or_else(|| bad(format_args!("{what} must be a UUID of 36 characters")))
 }
 
 impl Ask<'_> {
-    fn read_acl(&self, read: AclRead) -> Outcome {
+    pub(super) fn read_acl(&self, read: AclRead) -> Outcome {
         self.read(Query::Acl(Box::new(read)))
     }
 
-    fn write_acl(&self, mutation: AclMutation) -> Outcome {
+    pub(super) fn write_acl(&self, mutation: AclMutation) -> Outcome {
         self.request(Operation::Acl(AclWrite(Box::new(mutation))))
     }
 
@@ -41,7 +40,7 @@ impl Ask<'_> {
     }
 
     /// Reads an object, which may have been read from the API before.
-    fn object<T>(&self, read: impl FnOnce(&mut Fields) -> T) -> Result<T, Response> {
+    pub(super) fn object<T>(&self, read: impl FnOnce(&mut Fields) -> T) -> Result<T, Response> {
         self.fields(true, |fields| {
             for shown in ["hash", "create_index", "modify_index", "create_time"] {
                 fields.take(shown);
@@ -109,7 +108,6 @@ fn draft(fields: &mut Fields) -> TokenDraft {
     for (name, remedy) in [
         ("Rules", NO_LEGACY),
         ("Legacy", NO_LEGACY),
-        ("AuthMethod", NO_AUTH_METHODS),
         ("Name", "use Description"),
     ] {
         unsupported(fields, name, remedy);
@@ -129,6 +127,7 @@ fn draft(fields: &mut Fields) -> TokenDraft {
         is_local: fields.boolean("local"),
         expires: expires.filter(|time| *time > 0),
         ttl: fields.duration("expiration_ttl").filter(|ttl| *ttl != 0),
+        auth_method: fields.text_or_empty("auth_method"),
     }
 }
 
@@ -174,11 +173,9 @@ pub(super) fn token(ask: &mut Ask<'_>) -> Outcome {
 }
 
 pub(super) fn tokens(ask: &mut Ask<'_>) -> Outcome {
-    if ask.given("authmethod").is_some() {
-        return Err(bad(NO_AUTH_METHODS));
-    }
     let (policy, role) = (ask.id_param("policy")?, ask.id_param("role")?);
-    ask.read_acl(AclRead::Tokens { policy, role, service: ask.given("servicename") })
+    let (service, method) = (ask.given("servicename"), ask.given("authmethod"));
+    ask.read_acl(AclRead::Tokens { policy, role, service, method })
 }
 
 pub(super) fn policy(ask: &mut Ask<'_>) -> Outcome {
@@ -197,8 +194,13 @@ pub(super) fn policy(ask: &mut Ask<'_>) -> Outcome {
     }
 }
 
+/// Go's client escapes the slash of a name such as `builtin/global-read-only` twice. No valid name has a `%` of its own.
+fn unescaped(name: String) -> String {
+    if name.contains('%') { String::from_utf8_lossy(&target::decode(&name)).into_owned() } else { name }
+}
+
 pub(super) fn policy_by_name(ask: &mut Ask<'_>) -> Outcome {
-    ask.read_acl(AclRead::Policy(Reference::Name(ask.name_or("Missing policy Name")?)))
+    ask.read_acl(AclRead::Policy(Reference::Name(unescaped(ask.name_or("Missing policy Name")?))))
 }
 
 pub(super) fn policies(ask: &mut Ask<'_>) -> Outcome {
@@ -239,13 +241,13 @@ pub(super) fn templates(ask: &mut Ask<'_>) -> Outcome {
 }
 
 pub(super) fn template_by_name(ask: &mut Ask<'_>) -> Outcome {
-    ask.read_acl(AclRead::Templates(TemplateRead::Named(ask.name())))
+    ask.read_acl(AclRead::Templates(TemplateRead::Named(unescaped(ask.name()))))
 }
 
 pub(super) fn preview_template(ask: &mut Ask<'_>) -> Outcome {
     let read = |fields: &mut Fields| fields.text_or_empty("name");
     let name = if ask.body.trim_ascii().is_empty() { String::new() } else { ask.object(read)? };
-    let link = TemplatedPolicy::new(ask.name(), name, Vec::new());
+    let link = TemplatedPolicy::new(unescaped(ask.name()), name, Vec::new());
     ask.read_acl(AclRead::Templates(TemplateRead::Preview(link)))
 }
 
@@ -280,10 +282,7 @@ pub(super) fn other(ask: &mut Ask<'_>) -> Outcome {
             410,
             "Legacy ACL tokens are not supported: use /v1/acl/token and /v1/acl/policy",
         ),
-        "login" | "logout" | "auth-method" | "auth-methods" | "binding-rule" | "binding-rules"
-        | "oidc" => {
-            Response::text(501, format!("ACL auth methods are not supported: {NO_AUTH_METHODS}"))
-        }
+        "oidc" => Response::text(501, "Logins by OIDC are not supported: use an auth method of type jwt"),
         _ => Response::empty(404),
     })
 }

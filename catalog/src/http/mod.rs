@@ -15,6 +15,7 @@ mod coordinate;
 #[cfg(test)]
 mod identity_tests;
 mod kv;
+mod login;
 #[cfg(test)]
 mod newer_tests;
 mod query;

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::target::{self, Params};
 use super::{
     AgentRequest, Ask, Outcome, Request, RequestContext, Response, acl, agent, autopilot, ca,
-    catalog, coordinate, kv, query, registration, session, summary, tenancy, txn,
+    catalog, coordinate, kv, login, query, registration, session, summary, tenancy, txn,
 };
 use crate::api::{Error, Mutation, Operation, Operator, Query};
 use crate::entry::CaChange;
@@ -127,6 +127,14 @@ const ROUTES: &[Route] = &[
     Route("/v1/acl/templated-policies", GET, acl::templates),
     Route("/v1/acl/templated-policy/name/", GET, acl::template_by_name),
     Route("/v1/acl/templated-policy/preview/", "POST", acl::preview_template),
+    Route("/v1/acl/login", "POST", login::login),
+    Route("/v1/acl/logout", "POST", login::logout),
+    Route("/v1/acl/auth-methods", GET, login::methods),
+    Route("/v1/acl/auth-method", PUT, login::method),
+    Route("/v1/acl/auth-method/", "GET,PUT,DELETE", login::method),
+    Route("/v1/acl/binding-rules", GET, login::rules),
+    Route("/v1/acl/binding-rule", PUT, login::rule),
+    Route("/v1/acl/binding-rule/", "GET,PUT,DELETE", login::rule),
     Route("/v1/acl/explain", GET, acl::explain),
     Route("/v1/acl/report", GET, |ask| ask.agent(AgentRequest::AclReport)),
     Route("/v1/acl/", "GET,PUT,POST,DELETE", acl::other),

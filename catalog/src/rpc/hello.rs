@@ -32,7 +32,7 @@ pub struct Hello {
     /// [`Message::Leaderless`](super::Message::Leaderless). 2: typed API requests. 3: requests for other datacenters.
     /// 4: ACLs. 5: the autopilot configuration, named ports, socket paths, check timings, `get-or-empty`.
     /// 6: the state check, the mesh fields of services, expanded tokens. 7: subscriptions, the load report.
-    /// 8: the CA of `auto_encrypt`, templated policies.
+    /// 8: the CA of `auto_encrypt`, templated policies. 9: auth methods, binding rules and logins.
     #[serde(default)]
     pub level: u32,
     /// The sender's datacenter; empty below level 3.

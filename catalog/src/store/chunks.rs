@@ -48,6 +48,9 @@ impl ChunkBudget {
                 .extend(self.rows(acls.policies.rows.unweighed()).into_iter().map(AclItem::Policy));
             items.extend(self.rows(acls.roles.rows.unweighed()).into_iter().map(AclItem::Role));
             items.extend(self.rows(acls.tokens.unweighed()).into_iter().map(AclItem::Token));
+            let (methods, rules) = (acls.logins.methods.unweighed(), acls.logins.rules.unweighed());
+            items.extend(self.rows(methods).into_iter().map(AclItem::Method));
+            items.extend(self.rows(rules).into_iter().map(AclItem::Rule));
         }
         if let Some(staged) = &mut store.restores.staged {
             let rows = self.fill(&mut staged.rows);

@@ -86,8 +86,10 @@ impl Store {
 
     pub(crate) fn acl_growth(&self, change: &AclChange) -> Growth {
         use crate::acl::Object::{Policy, Role, Token};
-        let (AclChange::Create(object) | AclChange::Update(object)) = change else {
-            return Growth::default();
+        let object = match change {
+            AclChange::Create(object) | AclChange::Update(object) => object,
+            AclChange::Login(change) => return self.acls().logins.growth(change),
+            _ => return Growth::default(),
         };
         let acls = self.acls();
         let (old, new) = match object {

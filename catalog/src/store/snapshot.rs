@@ -152,6 +152,11 @@ impl Snapshot {
         self.ca.is_some() || self.acls.iter().any(AclItem::has_templates)
     }
 
+    /// Whether it has auth methods, binding rules, or tokens from a login.
+    pub(crate) fn has_logins(&self) -> bool {
+        self.acls.iter().any(AclItem::has_logins)
+    }
+
     /// The empty snapshot from which all servers of a new cluster start.
     #[must_use]
     pub fn bootstrap(servers: Membership) -> Self {

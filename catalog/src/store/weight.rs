@@ -184,6 +184,7 @@ impl Store {
             self.checks.rows.bytes + self.checks.definitions.bytes,
             self.queries.rows.bytes + self.queries.options.bytes,
             acls.policies.rows.bytes + acls.roles.rows.bytes + acls.tokens.bytes,
+            acls.logins.methods.bytes + acls.logins.rules.bytes,
             self.staged_bytes(),
         ];
         tables.iter().sum()

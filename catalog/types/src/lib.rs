@@ -19,4 +19,4 @@ pub use mutant::Mutant;
 pub use session::SessionEnd;
 
 /// The protocol level of this version on port 8300.
-pub const LEVEL: u32 = 8;
+pub const LEVEL: u32 = 9;

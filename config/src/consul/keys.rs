@@ -85,6 +85,7 @@ keys! {
         "auto_reload_config", Switch, Ignored("files are not watched; run consul reload after a change"), flag "auto-reload-config" @ 61;
         "auto_reload_config_coalesce_interval", Duration, Ignored("files are not watched; run consul reload after a change");
         "experiments", List, Ignored("there are no experimental features");
+        "feature_gates", Block, Ignored("there are no experimental features");
         "locality", Block, NO_MESH;
         "license_path", Text, ENTERPRISE;
         "license_poll_base_time", Duration, ENTERPRISE;
@@ -156,6 +157,7 @@ keys! {
         "tls.defaults.key_file", Text, Reload;
         "tls.defaults.tls_min_version", Text, Reload;
         "tls.defaults.tls_cipher_suites", Text, Reload;
+        "tls.defaults.tls_ecdh_curves", Text, Reload;
         "tls.defaults.verify_incoming", Switch, Reload;
         "tls.defaults.verify_outgoing", Switch, Reload;
         "tls.defaults.verify_server_hostname", Switch, Reload;
@@ -165,6 +167,7 @@ keys! {
         "tls.internal_rpc.key_file", Text, Reload;
         "tls.internal_rpc.tls_min_version", Text, Reload;
         "tls.internal_rpc.tls_cipher_suites", Text, Reload;
+        "tls.internal_rpc.tls_ecdh_curves", Text, Reload;
         "tls.internal_rpc.verify_incoming", Switch, Reload;
         "tls.internal_rpc.verify_outgoing", Switch, Reload;
         "tls.internal_rpc.verify_server_hostname", Switch, Reload;
@@ -174,6 +177,7 @@ keys! {
         "tls.https.key_file", Text, Reload;
         "tls.https.tls_min_version", Text, Reload;
         "tls.https.tls_cipher_suites", Text, Reload;
+        "tls.https.tls_ecdh_curves", Text, Reload;
         "tls.https.verify_incoming", Switch, Reload;
         "tls.https.verify_outgoing", Switch, Ignored("the agent never calls its own HTTPS port");
         "auto_config.enabled", Switch,
@@ -260,6 +264,10 @@ keys! {
         "http_config.allow_write_http_from", List, Start => allow_write_from: Vec<String>;
         "http_config.block_endpoints", List, Start => block_endpoints: Vec<String>;
         "http_config.response_headers", Map, Start => response_headers: BTreeMap<String, String>;
+        "http_config.read_timeout", Duration, FIXED_HTTP_TIMEOUTS;
+        "http_config.read_header_timeout", Duration, FIXED_HTTP_TIMEOUTS;
+        "http_config.write_timeout", Duration, FIXED_HTTP_TIMEOUTS;
+        "http_config.idle_timeout", Duration, FIXED_HTTP_TIMEOUTS;
         "http_config.use_cache", On, Start => use_cache: bool;
         "use_streaming_backend", On, Start => use_streaming_backend: bool;
         "rpc.enable_streaming", On, Start => enable_streaming: bool;
@@ -376,6 +384,7 @@ keys! {
         "telemetry.enable_host_metrics", Switch, Ignored("there are no host metrics; use a node exporter");
         "telemetry.disable_per_tenancy_usage_metrics", Switch, ENTERPRISE;
         "telemetry.retry_failed_connection", On, Ignored("the agent always starts without its metrics server");
+        "telemetry.certificate", Block, Ignored("the expiry of certificates is always reported, at fixed times; see docs/consul/tls.md");
         "telemetry.circonus_api_app", Text, CIRCONUS;
         "telemetry.circonus_api_token", Text, CIRCONUS;
         "telemetry.circonus_api_url", Text, CIRCONUS;
@@ -396,6 +405,8 @@ keys! {
         "limits.kv_max_value_size", Number, Start => kv_max_value_size: usize = 524_288;
         "limits.txn_max_req_len", Number, Start => txn_max_req_len: usize = 524_288;
         "limits.http_max_conns_per_client", Number, Start => http_max_conns_per_client: i64 = 200;
+        "limits.http_max_request_body_size", Number, Start => http_max_request_body_size: usize = usize::MAX, if is_not_zero;
+        "limits.grpc_max_conns_per_client", Number, NO_GRPC;
         "limits.https_handshake_timeout", Duration, Start => https_handshake_timeout: Duration = seconds(5);
         "limits.rpc_max_conns_per_client", Number, Start => rpc_max_conns_per_client: i64;
         "limits.rpc_handshake_timeout", Duration, Start

@@ -3,6 +3,7 @@
 mod checks;
 pub(crate) mod events;
 pub(crate) mod keyring;
+mod login;
 pub(crate) mod members;
 mod persist;
 pub(crate) mod relay;
@@ -121,6 +122,7 @@ impl Agent {
                     (Effect::ReadBootstrapReset(id), _) => {
                         task::spawn(tokens::read_bootstrap_reset(Arc::clone(&agent), id));
                     }
+                    (Effect::Login(job), _) => drop(task::spawn(login::run(Arc::clone(&agent), *job))),
                     (Effect::ReadMembers, _) => agent.scan_due.notify_one(),
                     (Effect::Unsaved, Some(persistence)) => persistence.wake(),
                     (Effect::Unsaved, None) => {

@@ -1,6 +1,7 @@
-//! `acl`: finds, shows and deletes tokens, policies and roles.
+//! `acl`: finds, shows and deletes ACL objects.
 
 pub(super) mod edit;
+pub(super) mod logins;
 mod show;
 pub(super) mod template;
 pub(super) mod verdicts;
@@ -30,6 +31,10 @@ pub(super) enum AclError {
     NoIdOrName,
     #[error("Missing require '-name' flag")]
     NoName,
+    #[error("Missing required '-{0}' flag")]
+    Missing(&'static str),
+    #[error("-config is not JSON: {0}; to read a file, write -config=@FILE")]
+    Config(serde_json::Error),
     #[error("No such {} ID with this prefix: see acl {} list", .0.name(), .0.name())]
     UnknownPrefix(Kind),
     #[error("No such {}: see acl {} list", .0.name(), .0.name())]
@@ -73,6 +78,8 @@ pub(super) enum Kind {
     Token,
     Policy,
     Role,
+    AuthMethod,
+    BindingRule,
 }
 
 impl Kind {
@@ -81,11 +88,17 @@ impl Kind {
             Self::Token => "token",
             Self::Policy => "policy",
             Self::Role => "role",
+            Self::AuthMethod => "auth-method",
+            Self::BindingRule => "binding-rule",
         }
     }
 
     const fn id_field(self) -> &'static str {
-        if matches!(self, Self::Token) { "AccessorID" } else { "ID" }
+        match self {
+            Self::Token => "AccessorID",
+            Self::AuthMethod => "Name",
+            Self::Policy | Self::Role | Self::BindingRule => "ID",
+        }
     }
 
     /// Sends a request to `/v1/acl/KIND` followed by `rest`.
@@ -115,6 +128,8 @@ impl Kind {
             Self::Token => "/v1/acl/tokens",
             Self::Policy => "/v1/acl/policies",
             Self::Role => "/v1/acl/roles",
+            Self::AuthMethod => "/v1/acl/auth-methods",
+            Self::BindingRule => "/v1/acl/binding-rules",
         };
         call.api.get(path, &[]).map_err(|error| AclError::Request {
             action: "list every",
@@ -145,7 +160,11 @@ impl Kind {
 
     /// The id that `-id` or `-accessor-id` names.
     fn given_id(self, call: &Call) -> Result<Option<String>, AclError> {
-        let flags: &[&str] = if self == Self::Token { &["id", "accessor-id"] } else { &["id"] };
+        let flags: &[&str] = match self {
+            Self::Token => &["id", "accessor-id"],
+            Self::AuthMethod => &[],
+            Self::Policy | Self::Role | Self::BindingRule => &["id"],
+        };
         let prefix = flags.iter().map(|flag| call.text(flag)).find(|prefix| !prefix.is_empty());
         prefix.map(|prefix| self.complete(call, prefix)).transpose()
     }
@@ -154,11 +173,15 @@ impl Kind {
     fn find(self, call: &Call) -> Result<Value, AclError> {
         let rest = match self.given_id(call)? {
             Some(id) => format!("/{id}"),
-            None if self == Self::Token => return Err(AclError::NoId),
+            None if matches!(self, Self::Token | Self::BindingRule) => return Err(AclError::NoId),
+            None if self == Self::AuthMethod => match call.text("name") {
+                "" => return Err(AclError::Missing("name")),
+                name => format!("/{name}"),
+            },
             None if call.text("name").is_empty() => return Err(AclError::NoIdOrName),
             None => format!("/name/{}", call.text("name")),
         };
-        // The API answers 403 for a token or policy that does not exist, and an empty 404 for a role.
+        // The API answers 403 for a token or policy that does not exist, and an empty 404 for the others.
         self.request(call, ("read", "GET"), &rest, None).map_err(|error| {
             let is_absent = matches!(
                 &error,

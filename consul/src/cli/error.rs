@@ -67,6 +67,8 @@ pub(super) enum CliError {
     #[error(transparent)]
     Lock(#[from] LockError),
     #[error(transparent)]
+    Login(#[from] super::login::LoginError),
+    #[error(transparent)]
     Exec(#[from] ExecError),
     #[error(transparent)]
     Env(#[from] EnvError),

@@ -18,6 +18,7 @@ mod import;
 mod keyring;
 mod kv;
 mod lock;
+mod login;
 mod manual;
 mod members;
 mod migrate;

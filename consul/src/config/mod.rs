@@ -27,7 +27,7 @@ pub(crate) use keys::{
 };
 pub(crate) use load::{Loaded, check_format, load, load_files, services};
 pub(crate) use rules::NoPrivateAddress;
-pub(crate) use tls::{PortTls, tls_conflicts};
+pub(crate) use tls::{PortTls, offered_curves, tls_conflicts};
 pub(crate) use unix_sockets::UnixSockets;
 pub(crate) use uwasa_config::consul::definitions::{Definitions, InvalidDefinition};
 pub(crate) use uwasa_config::consul::error::listed;

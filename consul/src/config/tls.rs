@@ -1,5 +1,7 @@
 //! The TLS settings of each port, from the `tls` block and the flat keys.
 
+use rustls::NamedGroup;
+
 use super::declare::key;
 use super::{Config, RawConfig, TlsConflict};
 
@@ -15,6 +17,7 @@ pub(crate) struct PortTls {
     pub(crate) key_file: Setting,
     min_version: Setting,
     pub(crate) cipher_suites: Setting,
+    pub(crate) curves: Setting,
     /// Each holds the key that switches it on.
     pub(crate) verify_incoming: Option<&'static str>,
     pub(crate) verify_outgoing: Option<&'static str>,
@@ -25,6 +28,18 @@ const TLS13: [&str; 2] = ["tls13", "TLSv1_3"];
 /// Nothing older than TLS 1.2 is spoken, whichever of these is set.
 const TLS12: [&str; 8] =
     ["", "tls10", "tls11", "tls12", "TLS_AUTO", "TLSv1_0", "TLSv1_1", "TLSv1_2"];
+
+/// The key exchanges in a value of `tls_ecdh_curves` that this agent has, in their order.
+pub(crate) fn offered_curves(names: &str) -> impl Iterator<Item = NamedGroup> {
+    names.split(',').filter_map(|name| {
+        match name.trim().to_ascii_uppercase().replace('-', "").trim_start_matches("CURVE") {
+            "X25519" => Some(NamedGroup::X25519),
+            "P256" | "SECP256R1" => Some(NamedGroup::secp256r1),
+            "P384" | "SECP384R1" => Some(NamedGroup::secp384r1),
+            _ => None,
+        }
+    })
+}
 
 impl PortTls {
     /// For port 8300, in both directions, and for checks with `enable_agent_tls_for_checks`.
@@ -41,12 +56,11 @@ impl PortTls {
     /// a flat switch that is on stays on.
     fn read(raw: &RawConfig, port: &str, own_switch: &'static str) -> Self {
         let names = |key: &str| [format!("tls.{port}.{key}"), format!("tls.defaults.{key}")];
-        let text = |key: &'static str| {
+        let of_blocks = |key: &str| {
             let found = names(key).into_iter().filter_map(|name| raw.texts.get_key_value(&*name));
-            let found =
-                found.map(|(name, value)| (*name, value.clone())).find(|it| !it.1.is_empty());
-            found.unwrap_or_else(|| (key, raw.text(key).to_owned()))
+            found.map(|(name, value)| (*name, value.clone())).find(|it| !it.1.is_empty())
         };
+        let text = |key: &'static str| of_blocks(key).unwrap_or_else(|| (key, raw.text(key).to_owned()));
         let flat = |key: &'static str| raw.is(key).then_some(key);
         let switch = |key: &'static str| {
             let found = names(key).into_iter().find_map(|name| raw.switches.get_key_value(&*name));
@@ -65,6 +79,7 @@ impl PortTls {
             key_file: text(key!("key_file")),
             min_version: text(key!("tls_min_version")),
             cipher_suites: text(key!("tls_cipher_suites")),
+            curves: of_blocks("tls_ecdh_curves").unwrap_or_default(),
             verify_incoming: switch(key!("verify_incoming")).or_else(|| flat(own_switch)),
             verify_outgoing: switch(key!("verify_outgoing"))
                 .or_else(|| flat(key!("auto_encrypt.tls"))),
@@ -98,6 +113,10 @@ impl PortTls {
         };
         if !suites.is_empty() && !suites.split(',').any(is_offered) {
             found.push(TlsConflict::Ciphers { key, value: suites.clone() });
+        }
+        let (key, curves) = &self.curves;
+        if !curves.is_empty() && offered_curves(curves).next().is_none() {
+            found.push(TlsConflict::Curves { key, value: curves.clone() });
         }
         found
     }

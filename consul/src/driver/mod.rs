@@ -58,6 +58,7 @@ pub(crate) enum Effect {
     ReadCoordinate,
     ReadMembers,
     ReadBootstrapReset(RequestId),
+    Login(Box<uwasa_catalog::login::Job>),
     JoinWan(SocketAddr),
     /// The local state has something to save.
     Unsaved,
@@ -354,6 +355,7 @@ impl Driver {
             Output::ReadCoordinate => self.pass_on(Effect::ReadCoordinate),
             Output::ReadMembers => self.pass_on(Effect::ReadMembers),
             Output::ReadBootstrapReset(id) => self.pass_on(Effect::ReadBootstrapReset(id)),
+            Output::Login(job) => self.pass_on(Effect::Login(job)),
             Output::JoinWan(addr) => self.pass_on(Effect::JoinWan(addr)),
             Output::LeaveGossip => _ = self.0.leaving.send_replace(Leaving::Gossip),
             Output::Stranded => self.0.stranded.notify_one(),

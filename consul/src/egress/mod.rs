@@ -7,6 +7,6 @@ mod pool;
 mod recipient;
 
 pub(crate) use gzip::compress;
-pub(crate) use paced::{Paced, take_turn};
+pub(crate) use paced::{Paced, STALL_CHECK_INTERVAL, STALL_TIME, take_turn};
 pub(crate) use pool::RenderPool;
 pub(crate) use recipient::Recipient;

@@ -18,9 +18,9 @@ use crate::stream::Stream;
 /// The most that is written in one turn.
 const SLICE_BYTES: usize = 512 << 10;
 /// A peer that takes nothing for so long has stalled.
-const STALL_TIME: Duration = Duration::from_secs(2);
+pub(crate) const STALL_TIME: Duration = Duration::from_secs(2);
 /// How often it is checked whether a stalled peer holds up others.
-const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+pub(crate) const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Waits until the runtime has polled its sockets and timers. A crowd of tasks passes one by one: if each only yielded, a
 /// heartbeat would still queue behind all of them.

@@ -110,14 +110,15 @@ async fn submit(
     let typed = Arc::new(RpcRequest::Api(request));
     let mut result =
         agent.driver.submit_cached(RpcRequest::with_token(Arc::clone(&typed), token), policy).await;
-    if result.as_ref().is_err_and(ClusterError::is_outdated) {
+    let RpcRequest::Api(request) = &*typed else { unreachable!("it was built above") };
+    // A server that knows no typed requests knows no ACLs either.
+    if result.as_ref().is_err_and(ClusterError::is_outdated) && !request.is_about_acls() {
         result = agent
             .driver
             .submit(RpcRequest::with_token(RpcRequest::Http(Tunnelled::new(raw, context)), token))
             .await;
     }
     let headers = result.as_ref().map(|it| it.view_headers()).unwrap_or_default();
-    let RpcRequest::Api(request) = &*typed else { unreachable!("it was built above") };
     let reply = match result {
         Ok(response) => render(request, response, recipient)
             .await

@@ -66,6 +66,10 @@ impl Holds {
         Hold(Arc::clone(&self.state))
     }
 
+    pub(super) fn is_held(&self) -> bool {
+        self.lock().holds > 0
+    }
+
     fn note_end(&self, end: End) {
         let mut state = self.lock();
         state.end = state.end.max(Some(end));

@@ -29,7 +29,8 @@ use uwasa_platform_runtime::net::limit_unsent;
 use super::access::Caller;
 use super::escape::Escaped;
 use super::hangup::{Held, Holds};
-use super::{HEADER_TIMEOUT, Outcome, Stop, finish, plain};
+use super::http2::{self, Server, Shares};
+use super::{HEADER_TIMEOUT, LAST_REQUEST_TIMEOUT, LINGER, Outcome, Stop, finish, plain};
 use crate::agent::Agent;
 use crate::config::{Config, ListenAddress};
 use crate::connections::{Full, Limits, ListenError, Pool};
@@ -42,10 +43,6 @@ const ACCEPT_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Most over-limit connections that are being answered with 429 at once.
 const REFUSING_MAX: usize = 32;
-/// How long such a connection may take to send its request, and any to stop sending after its last answer.
-const LINGER: Duration = Duration::from_millis(500);
-/// How long a request may continue after a reload has invalidated its client's certificate.
-const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 enum Socket {
     Tcp(TcpListener),
@@ -112,27 +109,27 @@ pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>, pool: &Pool) -
     super::metrics::push_gauges(agent);
     let per_client = agent.config.limits.http_max_conns_per_client;
     let limits = pool.limits(per_client, usize::MAX);
-    let stop = Arc::<Stop>::default();
+    let server = Server { stop: Arc::default(), shares: Shares::new(limits.sizes()) };
     for listener in listeners {
-        let (agent, limits, stop) = (Arc::clone(agent), limits.clone(), Arc::clone(&stop));
+        let (agent, limits, server) = (Arc::clone(agent), limits.clone(), server.clone());
         task::spawn(async move {
             tokio::select! {
-                () = accept(&agent, &limits, &stop, listener) => {}
-                () = stop.wait() => {}
+                () = accept(&agent, &limits, &server, listener) => {}
+                () = server.stop.wait() => {}
             }
         });
     }
-    stop
+    server.stop
 }
 
 async fn accept(
     agent: &Arc<Agent>,
     limits: &Limits,
-    stop: &Arc<Stop>,
+    server: &Server,
     Listener { socket, by_tls }: Listener,
 ) {
     let admit =
-        |stream: Box<dyn Stream>, ip| admit(agent, limits, stop, stream, Caller { ip, by_tls });
+        |stream: Box<dyn Stream>, ip| admit(agent, limits, server, stream, Caller { ip, by_tls });
     loop {
         limits.settle().await;
         let accepted = match &socket {
@@ -157,14 +154,14 @@ async fn accept(
 fn admit(
     agent: &Arc<Agent>,
     limits: &Limits,
-    stop: &Arc<Stop>,
+    server: &Server,
     stream: Box<dyn Stream>,
     caller: Caller,
 ) {
     let agent = Arc::clone(agent);
     let text = match limits.admit(caller.ip, Instant::now()) {
         Ok(slot) => {
-            let (stop, exit) = (Arc::clone(stop), Arc::clone(&agent.exit).try_read_owned());
+            let (server, exit) = (server.clone(), Arc::clone(&agent.exit).try_read_owned());
             task::spawn(async move {
                 let recipient =
                     Recipient::new(agent.driver.pool(), egress::Caller::Http(caller.ip));
@@ -177,13 +174,13 @@ fn admit(
                     () = async {
                         if caller.by_tls {
                             // Boxed: thousands of connections may wait in blocking queries, most of them without TLS.
-                            Box::pin(serve_tls(&agent, stream, caller, &holds)).await;
+                            Box::pin(serve_tls((&agent, &server), stream, caller, &holds)).await;
                         } else {
                             answer(&agent, stream, caller, &holds).await;
                         }
                     } => {}
                     () = async {
-                        stop.wait().await;
+                        server.stop.wait().await;
                         holds.drain().await;
                     } => {}
                 }
@@ -239,10 +236,14 @@ async fn linger(mut stream: impl AsyncRead + Unpin) {
 }
 
 /// Serves an HTTPS connection.
-async fn serve_tls(agent: &Arc<Agent>, stream: Box<dyn Stream>, caller: Caller, holds: &Holds) {
+async fn serve_tls((agent, server): (&Arc<Agent>, &Server), stream: Box<dyn Stream>, caller: Caller, holds: &Holds) {
     let settings = agent.tls.settings();
     if let Some(stream) = tls_handshake(agent, &settings, stream, caller.ip).await {
         let peer = Peer::https_client(stream.get_ref().1);
+        if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
+            let rejected = agent.tls.rejects(&settings, &peer);
+            return Box::pin(http2::serve((agent, server), Box::new(stream), caller, holds, rejected)).await;
+        }
         let rejected = async {
             agent.tls.rejects(&settings, &peer).await;
             // The request in progress may be the reload itself.

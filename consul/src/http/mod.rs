@@ -8,6 +8,7 @@ mod escape;
 mod hangup;
 mod headers;
 mod host;
+mod http2;
 mod listener;
 mod metrics;
 mod monitor;
@@ -52,6 +53,10 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(600);
 const BODY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long an interrupted blocking query may take to read the current state.
 const LAST_READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a request may continue after a reload has invalidated its client's certificate.
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a refused connection may take to send its request, and any connection to stop sending after its last answer.
+const LINGER: Duration = Duration::from_millis(500);
 /// An upload is not idle while it brings this much each second.
 const PROGRESS_BYTES: usize = 4 << 10;
 
@@ -141,7 +146,8 @@ async fn whole_body(
     activity: &Activity,
 ) -> Result<Bytes, Response> {
     let Some(body) = body.filter(|it| !it.is_end_stream()) else { return Ok(Bytes::new()) };
-    Box::pin(read_body(body, body_limit(&agent.context), activity)).await
+    let limit = body_limit(&agent.context).min(agent.config.limits.http_max_request_body_size);
+    Box::pin(read_body(body, limit, activity)).await
 }
 
 async fn read_body(body: Incoming, limit: usize, activity: &Activity) -> Result<Bytes, Response> {
@@ -257,11 +263,12 @@ async fn answer(
     let (head, body) = request.into_parts();
     let text = |name: &str| headers::find(&head.headers, name);
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
+    answer_head(agent, (&head.method, target, &text), body, caller, holds).await
+}
+
+async fn answer_head(agent: &Arc<Agent>, head: Head<'_>, body: Incoming, caller: Caller, holds: &Holds) -> Answer {
     holds.activity.note_progress();
-    let mut answer = finish(
-        respond(agent, (&head.method, target, &text), Some(body), caller, holds).await,
-        &agent.config,
-    );
+    let mut answer = finish(respond(agent, head, Some(body), caller, holds).await, &agent.config);
     match answer.body_mut() {
         Either::Left(_) => holds.activity.set_waiting(Instant::now()),
         Either::Right(Stream::Backup { _hold: hold, .. }) => {

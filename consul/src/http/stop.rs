@@ -20,13 +20,17 @@ impl Stop {
         self.tasks.notify_waiters();
     }
 
+    pub(super) fn is_set(&self) -> bool {
+        self.is_set.load(Ordering::SeqCst)
+    }
+
     /// Every request polls this, so only the first poll takes the lock of `Notify`. The future must stay in one task.
     pub(super) async fn wait(&self) {
         let notified = pin!(self.tasks.notified());
         let mut unpolled = Some(notified);
         poll_fn(|cx| {
             let _ = unpolled.take().map(|it| it.poll(cx));
-            if self.is_set.load(Ordering::SeqCst) { Poll::Ready(()) } else { Poll::Pending }
+            if self.is_set() { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
     }

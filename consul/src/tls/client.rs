@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
@@ -25,6 +26,8 @@ pub(crate) struct ClientOptions {
     /// If neither is set, the system's CAs are trusted.
     pub(crate) ca_file: Named,
     pub(crate) ca_path: Named,
+    /// Certificates in PEM that are trusted in place of those.
+    pub(crate) ca_pem: String,
     pub(crate) certificate: Named,
     pub(crate) key: Named,
     /// The name to verify, if it is not the host of the address.
@@ -82,6 +85,7 @@ impl ClientOptions {
         let mut problems = Vec::new();
         let used = &mut Certificates::default();
         let known = files::authorities(ca_file, ca_path, used, &mut problems);
+        let known = if self.ca_pem.is_empty() { known } else { Some(of_pem(&self.ca_pem)?) };
         let own = files::own([certificate, key], None, used, &mut problems);
         problems.extend(TlsConflict::of_pair(certificate, key).map(Into::into));
         if !problems.is_empty() {
@@ -93,8 +97,14 @@ impl ClientOptions {
             Arc::new(Trusted::new(known.map_or_else(system, Ok)?)?)
         };
         let versions: &[_] = if self.tls13_only { &[&TLS13] } else { &[&TLS13, &TLS12] };
-        Ok(Arc::new(settings::client_config(versions, "", verifier, own)?))
+        Ok(Arc::new(settings::client_config(versions, super::provider(), verifier, own)?))
     }
+}
+
+fn of_pem(text: &str) -> Result<RootCertStore, TlsError> {
+    let mut known = RootCertStore::empty();
+    known.add_parsable_certificates(CertificateDer::pem_slice_iter(text.as_bytes()).flatten());
+    if known.is_empty() { Err(TlsError::NoCaInText) } else { Ok(known) }
 }
 
 /// The CAs that the system trusts.

@@ -47,8 +47,13 @@ fn provider() -> CryptoProvider {
 }
 
 /// The same with only these suites of TLS 1.2, separated by commas; empty: all.
-fn provider_with(suites: &str) -> CryptoProvider {
+fn provider_with(suites: &str, curves: &str) -> CryptoProvider {
     let mut provider = provider();
+    if !curves.is_empty() {
+        let groups = crate::config::offered_curves(curves);
+        let offered = groups.filter_map(|it| provider.kx_groups.iter().find(|own| own.name() == it));
+        provider.kx_groups = offered.copied().collect();
+    }
     provider.cipher_suites.retain(|suite| {
         let name = suite.suite().as_str().unwrap_or_default();
         // Go also names the ChaCha20 suites without their hash.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, verify_server_name};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
@@ -75,6 +76,7 @@ struct ClientPolicy {
     verifier: Option<Arc<dyn ClientCertVerifier>>,
     tls13_only: bool,
     cipher_suites: String,
+    curves: String,
 }
 
 /// The contents of the files of a port.
@@ -105,18 +107,26 @@ impl ClientPolicy {
             verifier: trusted.map(client_verifier).transpose()?,
             tls13_only: port.tls13_only(),
             cipher_suites: port.cipher_suites.1.clone(),
+            curves: port.curves.1.clone(),
         })
     }
 
     fn serve(&self, own: CertifiedKey) -> Result<Arc<ServerConfig>, Error> {
         let builder =
-            ServerConfig::builder_with_provider(Arc::new(provider_with(&self.cipher_suites)));
+            ServerConfig::builder_with_provider(Arc::new(provider_with(&self.cipher_suites, &self.curves)));
         let builder = builder.with_protocol_versions(&versions(self.tls13_only))?;
         let builder = match &self.verifier {
             Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
             None => builder.with_no_client_auth(),
         };
         Ok(Arc::new(builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)))))
+    }
+
+    fn serve_https(&self, own: CertifiedKey) -> Result<Arc<ServerConfig>, Error> {
+        let mut config = self.serve(own)?;
+        // A client that offers protocols, and none of these, fails its handshake.
+        Arc::make_mut(&mut config).alpn_protocols = ["h2", "http/1.1", "http/1.0"].map(Vec::from).into();
+        Ok(config)
     }
 
     fn are_met_by(&self, handshake: &Handshake) -> bool {
@@ -176,7 +186,7 @@ impl Settings {
         let servers = servers.map(|known| Arc::new(ServerVerifier::new(known, server.clone())));
         let outgoing = servers.clone().map(|check| {
             let mut config =
-                client_config(&versions(rpc.tls13_only()), &rpc.cipher_suites.1, check, own)?;
+                client_config(&versions(rpc.tls13_only()), provider_with(&rpc.cipher_suites.1, &rpc.curves.1), check, own)?;
             // Connections are long-lived, and each must present its certificates, so resumption is off.
             config.resumption = Resumption::disabled();
             Ok::<_, Error>(Arc::new(config))
@@ -189,7 +199,7 @@ impl Settings {
             rpc_files: rpc_credentials,
             has_https_files: https_credentials.own.is_some(),
             automatic: Automatic::default(),
-            https: https_credentials.own.map(|own| https_clients.serve(own)).transpose()?,
+            https: https_credentials.own.map(|own| https_clients.serve_https(own)).transpose()?,
             rpc_clients,
             https_clients,
             servers,
@@ -221,7 +231,7 @@ impl Settings {
                     Arc::new(SingleCertAndKey::from(own.clone()));
             }
             if !self.has_https_files {
-                next.https = Some(self.https_clients.serve(own.clone())?);
+                next.https = Some(self.https_clients.serve_https(own.clone())?);
             }
         }
         if automatic.ca != self.automatic.ca
@@ -384,11 +394,11 @@ fn versions(tls13_only: bool) -> Vec<&'static SupportedProtocolVersion> {
 
 pub(super) fn client_config(
     versions: &[&'static SupportedProtocolVersion],
-    cipher_suites: &str,
+    provider: CryptoProvider,
     verifier: Arc<dyn ServerCertVerifier>,
     own: Option<CertifiedKey>,
 ) -> Result<ClientConfig, Error> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(provider_with(cipher_suites)));
+    let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_protocol_versions(versions)?.dangerous();
     let builder = builder.with_custom_certificate_verifier(verifier);
     Ok(match own {

@@ -18,7 +18,7 @@ const ORDERS: [(&str, &str); 6] = [
     ),
     (
         "uwasa_catalog",
-        "auto_encrypt invariant mutant fields footprint proxy json syntax acl filter entry store memo query raft replica storage \
+        "auto_encrypt invariant mutant fields footprint proxy json syntax acl filter jwt entry store login memo query raft replica storage \
          local api egress http lock dns rpc server agent compat",
     ),
     (

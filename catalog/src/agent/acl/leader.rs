@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use uwasa_core::time::SECOND;
 
+use super::login;
 use crate::acl::{Authorizer, Kind, Secret, Token};
 use crate::agent::task::{Origin, Purpose, Task, Wait};
 use crate::agent::timers::Timer;
@@ -115,6 +116,11 @@ impl Agent {
             return Some(task);
         }
         let gate = Arc::clone(&self.acl.gate);
+        if let Some(request) = login::own_token_at_leader(self, &task) {
+            task.request = request;
+            self.attempt(task);
+            return None;
+        }
         let refusal = match (gate.primary(), &request.operation) {
             _ if !gate.settings.is_enabled => api::Error::Disabled,
             (None, _) => return Some(task),
@@ -145,7 +151,7 @@ impl Agent {
             token.is_none_or(|row| !row.object.is_local && !has_global)
         };
         match operation {
-            Operation::Acl(write) => !write.is_local(acls),
+            Operation::Acl(write) => !write.is_local(acls, task.token()),
             Operation::Read(api::Read { query: Query::Acl(read), .. }) => match &**read {
                 AclRead::Token(id) | AclRead::ExpandedToken(id, _) => lacks(acls.token(*id)),
                 AclRead::OwnToken => lacks(acls.token_by_secret(task.token())),
@@ -163,6 +169,9 @@ impl Agent {
         write: &AclWrite,
         caller: &Authorizer,
     ) {
+        if let Some(write) = write.login() {
+            return login::write(self, task, write, caller);
+        }
         let (store, now) = (Arc::clone(&self.view.store), self.wall_nanos());
         if let Some(change) = write.prerequisite(store.acls())
             && self.acl.gate.primary().is_none()
@@ -188,7 +197,7 @@ impl Agent {
         }
     }
 
-    fn propose_acl(&mut self, task: Box<Task>, change: AclChange, caller: &Authorizer) {
+    pub(super) fn propose_acl(&mut self, task: Box<Task>, change: AclChange, caller: &Authorizer) {
         let (reply, guard) = (AclReply::of(&change), self.guard(caller, None));
         self.ask(task, Request::Acl(AclCommand { change, guard }), Wait::Acl(reply));
     }

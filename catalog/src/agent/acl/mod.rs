@@ -4,6 +4,7 @@ mod aliases;
 mod cache;
 mod expanded;
 mod leader;
+mod login;
 mod replication;
 mod resolve;
 mod rights;
@@ -20,10 +21,12 @@ use super::timers::Timer;
 use super::{Agent, LinkId, Output};
 use crate::acl::{DefaultPolicy, Secret};
 use crate::http::TokenKind;
+use crate::login::{LoginWrite, Logins};
 use crate::mutant::Mutant;
 use crate::rpc::{Credential, Hello, Invalidation, Message, RpcRequest};
 use crate::store::Store;
 pub(super) use cache::Key;
+pub(super) use login::continue_logins;
 pub use settings::{AclSettings, AgentTokens, DownPolicy, Gate};
 
 pub(super) struct AclState {
@@ -36,6 +39,7 @@ pub(super) struct AclState {
     is_policy_assumed: bool,
     aliases: aliases::Rounds,
     duties: leader::Duties,
+    logins: Logins,
     replication: replication::Replication,
 }
 
@@ -49,6 +53,7 @@ impl AclState {
             is_policy_assumed: false,
             aliases: aliases::Rounds::default(),
             duties: leader::Duties::default(),
+            logins: Logins::default(),
             replication: replication::Replication::default(),
         }
     }
@@ -88,6 +93,10 @@ impl Agent {
 
     /// The caller of a request that has come to this agent without a token.
     pub(super) fn default_credential(&self, request: &RpcRequest) -> Credential {
+        // A caller without a token must not log out the token that all such callers share.
+        if matches!(request, RpcRequest::Api(it) if matches!(it.login(), Some(LoginWrite::Logout))) {
+            return Credential::default();
+        }
         self.credential(if matches!(request, RpcRequest::Dns(_)) {
             TokenKind::Dns
         } else {

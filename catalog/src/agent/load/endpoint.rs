@@ -2,6 +2,7 @@
 
 use crate::api::{AclRead, Mutation, Operation, Operator, Query};
 use crate::entry;
+use crate::login::LoginWrite;
 use crate::rpc::RpcRequest;
 
 /// Which rate limit applies.
@@ -34,7 +35,7 @@ endpoints! {
         AclRead "ACL.Read", Subscribe "Subscribe", Dns "DNS";
     Write: KvApply "KVS.Apply", TxnApply "Txn.Apply", SessionApply "Session.Apply",
         Register "Catalog.Register", Deregister "Catalog.Deregister", Coordinate "Coordinate.Update",
-        PreparedApply "PreparedQuery.Apply";
+        PreparedApply "PreparedQuery.Apply", Login "ACL.Login";
     Exempt: Renew "Session.Renew", CheckUpdate "Health.Update", AntiEntropy "AntiEntropy",
         Token "ACL.TokenRead", AclApply "ACL.Apply", AclReplication "ACL.Replication", Status "Status",
         Operator "Operator", Snapshot "Snapshot";
@@ -60,6 +61,10 @@ impl Endpoint {
                 }
                 Operation::Operator(_) => Self::Operator,
                 Operation::Changes => Self::Summary,
+                // Anybody can ask for it, so the rate limits apply.
+                Operation::Acl(_) if matches!(request.login(), Some(LoginWrite::Login(_))) => {
+                    Self::Login
+                }
                 Operation::Acl(_) => Self::AclApply,
                 Operation::Replication => Self::AclReplication,
             },

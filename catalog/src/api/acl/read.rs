@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use super::AclCopy;
 use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
-use super::{Resolver, TemplateRead, expanded, read_only};
+use super::{LoginRead, Resolver, TemplateRead, expanded, read_only};
 use crate::acl::{
     ANONYMOUS, Access, Authorizer, DefaultPolicy, Denied, Explanation, Kind, Object, Resource,
     Right, Token,
@@ -35,6 +35,9 @@ pub enum AclRead {
         policy: Option<Uuid>,
         role: Option<Uuid>,
         service: Option<String>,
+        /// Only those from a login through this auth method. Sent only to servers of protocol level 9.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        method: Option<String>,
     },
     Policy(Reference),
     Policies,
@@ -58,9 +61,15 @@ pub enum AclRead {
     },
     /// Sent only to servers of protocol level 8.
     Templates(TemplateRead),
+    /// Sent only to servers of protocol level 9.
+    Logins(LoginRead),
 }
 
 impl AclRead {
+    pub(in crate::api) const fn is_about_logins(&self) -> bool {
+        matches!(self, Self::Logins(_) | Self::Tokens { method: Some(_), .. })
+    }
+
     pub(in crate::api) fn authorize(&self, caller: &Authorizer) -> Result<(), Denied> {
         match self {
             Self::OwnToken => caller.accessor().map(drop).ok_or(Denied::UnknownToken),
@@ -91,12 +100,13 @@ impl AclRead {
                 let row = token(caller.accessor().unwrap_or_default())?;
                 format.json(&TokenShape::new(acls, row, Secrecy::Shown))
             }
-            Self::Tokens { policy, role, service } => {
+            Self::Tokens { policy, role, service, method } => {
                 let is_linked = |row: &&AclRow<Token>| {
                     let grants = &row.object.grants;
                     policy.is_none_or(|id| grants.policies.contains(&id))
                         && role.is_none_or(|id| grants.roles.contains(&id))
                         && service.as_ref().is_none_or(|name| grants.has_service(name))
+                        && method.as_ref().is_none_or(|name| row.object.is_from(name))
                 };
                 let rows = acls.all_tokens().filter(is_valid).filter(is_linked);
                 format.json(
@@ -137,6 +147,7 @@ impl AclRead {
                 copy(store, *since, *with_tokens, *with_templates)
             }
             Self::Templates(read) => read.answer(format)?,
+            Self::Logins(read) => read.answer(acls, format),
         })
     }
 }
@@ -174,7 +185,7 @@ fn copy(store: &Store, since: u64, with_tokens: bool, with_templates: bool) -> B
     }
     for row in acls.all_tokens().filter(|row| with_tokens && !row.object.is_local) {
         copy.all.push((Kind::Token, row.object.accessor));
-        copy.changed.extend((row.modify_index > since).then(|| Object::Token(row.object.clone())));
+        copy.changed.extend((row.modify_index > since).then(|| Object::Token(row.object.replica())));
     }
     copy.omitted = (since > 0).then(|| copy.digest_of_omitted(acls));
     let mut bytes = Vec::new();

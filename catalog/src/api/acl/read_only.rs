@@ -48,7 +48,8 @@ impl AclWrite {
             AclMutation::Policy { id, .. } => unstored(acls, &Reference::Id((*id)?)),
             AclMutation::Bootstrap(_)
             | AclMutation::CloneToken { .. }
-            | AclMutation::Delete(..) => None,
+            | AclMutation::Delete(..)
+            | AclMutation::Login(_) => None,
         };
         Some(AclChange::Create(Object::Policy(row?.object.clone())))
     }

@@ -133,6 +133,8 @@ pub(super) struct TokenShape<'a> {
     #[serde(flatten)]
     grants: GrantsShape<'a>,
     local: bool,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    auth_method: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     expiration_time: Option<String>,
     create_time: String,
@@ -153,6 +155,7 @@ impl<'a> TokenShape<'a> {
             description: &token.description,
             grants: GrantsShape::new(acls, &token.grants),
             local: token.is_local,
+            auth_method: &token.auth_method,
             expiration_time: token.expires.map(format_time),
             create_time: format_time(token.created),
             // Without the secret, which could be guessed against it.

@@ -7,18 +7,17 @@ use thiserror::Error;
 use uuid::Uuid;
 use uwasa_core::time::SECOND;
 
-use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
 use super::{Reference, read_only};
+use crate::acl::names::{NAME_MAX, SHORT_NAME_MAX, is_identity_name, is_valid_name, shown};
 use crate::acl::{
     GLOBAL_READ_ONLY, Grants, HIDDEN, Kind, NodeIdentity, Object, Policy, Role, RuleError, Secret,
     ServiceIdentity, TEMPLATES, Template, TemplatedPolicy, Token, spelling,
 };
-use crate::api::{self, Format, Reply};
+use crate::api;
 use crate::entry::AclChange;
-use crate::store::{Acls, ApplyError};
+use crate::login::LoginWrite;
+use crate::store::Acls;
 
-const POLICY_NAME_MAX: usize = 128;
-const NAME_MAX: usize = 256;
 /// How far ahead a token may expire.
 const TTL_MIN: u64 = 60 * SECOND;
 const TTL_MAX: u64 = 24 * 3_600 * SECOND;
@@ -55,6 +54,8 @@ pub enum AclMutation {
         description: String,
     },
     Delete(Kind, Uuid),
+    /// Sent only to servers of protocol level 9.
+    Login(LoginWrite),
 }
 
 /// Grants as a request gives them.
@@ -81,6 +82,8 @@ pub struct TokenDraft {
     pub is_local: Option<bool>,
     pub expires: Option<u64>,
     pub ttl: Option<i64>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub auth_method: String,
 }
 
 /// Why a write is refused. No text has a secret in it.
@@ -130,16 +133,10 @@ pub(super) enum Invalid {
     OwnToken,
     #[error("The builtin global-read-only policy can only be renamed: create another policy")]
     ReadOnly,
-}
-
-/// Whether a policy or role may have this name.
-fn is_valid_name(name: &str) -> bool {
-    !name.is_empty()
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
-}
-
-fn shown(name: &str) -> String {
-    uwasa_core::text::start(name, NAME_MAX).to_owned()
+    #[error("Only a login sets the AuthMethod of a token: leave the field out")]
+    AuthMethod,
+    #[error("Cannot clone a token that a login has made: log in again")]
+    CloneOfLogin,
 }
 
 fn check_name(kind: Kind, name: &str, most: usize) -> Result<(), Invalid> {
@@ -158,16 +155,9 @@ fn check_policy(id: Option<Uuid>, policy: &Policy, acls: &Acls) -> Result<(), In
         return Err(Invalid::ReadOnly);
     }
     if built_in.is_none() || policy.name != read_only::NAME {
-        check_name(Kind::Policy, &policy.name, POLICY_NAME_MAX)?;
+        check_name(Kind::Policy, &policy.name, SHORT_NAME_MAX)?;
     }
     Ok(())
-}
-
-fn is_identity_name(name: &str) -> bool {
-    is_valid_name(name)
-        && name.len() <= NAME_MAX
-        && name == name.to_ascii_lowercase()
-        && name == name.trim_matches(['-', '_'])
 }
 
 fn check_identity(kind: &'static str, name: &str) -> Result<(), Invalid> {
@@ -201,6 +191,12 @@ fn resolve(
     Ok(ids)
 }
 
+/// Each link once, in the order in which it was written. Terraform and Ansible compare what they read with what they wrote.
+fn distinct<T: Ord + Clone>(links: &[T]) -> Vec<T> {
+    let mut seen = BTreeSet::new();
+    links.iter().filter(|link| seen.insert(*link)).cloned().collect()
+}
+
 impl Links {
     /// The `old` links are not checked again: a backup of Consul may have brought unknown ones.
     fn templates(&self, old: Option<&Grants>) -> Result<Vec<TemplatedPolicy>, Invalid> {
@@ -208,9 +204,9 @@ impl Links {
         if self.templates.is_none() && !old.is_empty() {
             return Err(Invalid::DropsTemplates);
         }
-        let new = BTreeSet::from_iter(self.templates.iter().flatten());
-        new.difference(&old).try_for_each(|link| check_template(link))?;
-        Ok(new.into_iter().cloned().collect())
+        let new = distinct(self.templates.as_deref().unwrap_or_default());
+        new.iter().filter(|link| !old.contains(link)).try_for_each(check_template)?;
+        Ok(new)
     }
 
     fn grants(&self, acls: &Acls, is_local: bool, old: Option<&Grants>) -> Result<Grants, Invalid> {
@@ -271,6 +267,9 @@ impl TokenDraft {
         now: u64,
         new_id: &mut dyn FnMut() -> Uuid,
     ) -> Result<Token, Invalid> {
+        if !self.auth_method.is_empty() {
+            return Err(Invalid::AuthMethod);
+        }
         let expires = match (self.expires, self.ttl) {
             (Some(_), Some(_)) => return Err(Invalid::BothExpiries),
             (at, ttl) => at.or(ttl.map(|ttl| now.saturating_add_signed(ttl))),
@@ -287,6 +286,7 @@ impl TokenDraft {
             is_local,
             created: now,
             expires,
+            auth_method: String::new(),
         })
     }
 
@@ -294,6 +294,9 @@ impl TokenDraft {
     fn update(&self, acls: &Acls, old: &Token) -> Result<Token, Invalid> {
         if self.ttl.is_some() {
             return Err(Invalid::NewTtl);
+        }
+        if !self.auth_method.is_empty() && !old.is_from(&self.auth_method) {
+            return Err(Invalid::AuthMethod);
         }
         let secret =
             if self.secret.expose() == HIDDEN { &old.secret } else { self.secret.or(&old.secret) };
@@ -325,9 +328,19 @@ impl AclWrite {
         matches!(*self.0, AclMutation::Bootstrap(_))
     }
 
-    /// Whether it concerns a local token. Everything else is written in the primary datacenter.
-    pub(crate) fn is_local(&self, acls: &Acls) -> bool {
+    /// The write, if [`Logins`](crate::login::Logins) decides on it instead of [`Self::prepare`].
+    pub(crate) fn login(&self) -> Option<&LoginWrite> {
+        if let AclMutation::Login(write) = &*self.0 { Some(write) } else { None }
+    }
+
+    /// Whether it concerns a local token, an auth method or a binding rule. Everything else is written in the primary
+    /// datacenter. `secret` is that of the caller's token.
+    pub(crate) fn is_local(&self, acls: &Acls, secret: &str) -> bool {
         match &*self.0 {
+            AclMutation::Login(LoginWrite::Logout) => {
+                acls.token_by_secret(secret).is_some_and(|row| row.object.is_local)
+            }
+            AclMutation::Login(_) => true,
             AclMutation::Token { id: None, draft } => draft.is_local == Some(true),
             AclMutation::Token { id: Some(id), .. }
             | AclMutation::CloneToken { id, .. }
@@ -395,6 +408,9 @@ impl AclWrite {
             AclMutation::Token { id: Some(id), draft } => {
                 AclChange::Update(Object::Token(draft.update(acls, stored(*id)?)?))
             }
+            AclMutation::CloneToken { id, .. } if !stored(*id)?.auth_method.is_empty() => {
+                return Err(Invalid::CloneOfLogin);
+            }
             AclMutation::CloneToken { id, description } => {
                 let mut token = Token { created: now, ..stored(*id)?.clone() };
                 (token.accessor, token.secret) = (new_id(), new_id().to_string().into());
@@ -408,47 +424,7 @@ impl AclWrite {
             }
             AclMutation::Delete(Kind::Policy, GLOBAL_READ_ONLY) => return Err(Invalid::ReadOnly),
             AclMutation::Delete(kind, id) => AclChange::Delete(*kind, *id),
+            AclMutation::Login(_) => unreachable!("the leader passes it to `Logins`"),
         })
-    }
-}
-
-/// The object that the reply to a write shows; `None` for a deletion.
-pub(crate) struct AclReply(Option<(Kind, Uuid)>);
-
-impl AclReply {
-    pub(crate) const fn of(change: &AclChange) -> Self {
-        Self(match change {
-            AclChange::Create(object) | AclChange::Update(object) => Some(object.key()),
-            AclChange::Bootstrap(token, _) => Some((Kind::Token, token.accessor)),
-            AclChange::Delete(..) | AclChange::Initialize(_) | AclChange::Replace(..) => None,
-        })
-    }
-
-    /// `acls` are the tables after the entry.
-    pub(crate) fn reply(
-        self,
-        applied: Result<bool, ApplyError>,
-        acls: &Acls,
-        format: Format<'_>,
-    ) -> Reply {
-        if let Err(error) = applied {
-            return api::Error::Invalid(error.to_string()).into();
-        }
-        let body = match self.0 {
-            None => Some(format.json(&true)),
-            Some((Kind::Policy, id)) => {
-                acls.policies.get(id).map(|row| format.json(&PolicyShape::new(row, false)))
-            }
-            Some((Kind::Role, id)) => {
-                acls.roles.get(id).map(|row| format.json(&RoleShape::new(acls, row)))
-            }
-            Some((Kind::Token, id)) => {
-                acls.token(id).map(|row| format.json(&TokenShape::new(acls, row, Secrecy::Shown)))
-            }
-        };
-        body.ok_or_else(|| {
-            api::Error::Failed("it was written, and another request has deleted it".to_owned())
-        })
-        .into()
     }
 }

@@ -10,7 +10,7 @@ use crate::store::{Applied, ApplyError, Store, Watched};
 
 /// Why an object cannot be written.
 #[derive(Debug, Error)]
-enum Conflict {
+pub(super) enum Conflict {
     #[error(transparent)]
     Denied(#[from] Denied),
     #[error("Invalid {0:?}: A {0:?} with Name {1:?} already exists")]
@@ -27,11 +27,17 @@ enum Conflict {
     BuiltInRules,
     #[error("Deletion of a builtin {0:?} is not permitted")]
     BuiltIn(Kind),
+    #[error("Invalid Auth Method: its Type cannot change: delete it first")]
+    MethodType,
+    #[error("Invalid Binding Rule: its auth method {0:?} has been deleted")]
+    NoMethod(String),
+    #[error("Invalid Binding Rule: {0} has been deleted")]
+    NoRule(Uuid),
 }
 
 impl Acls {
     /// Accessors and secrets share one space.
-    fn check_unused(&self, token: &Token) -> Result<(), Conflict> {
+    pub(super) fn check_unused(&self, token: &Token) -> Result<(), Conflict> {
         let is_used = |text: &str| {
             self.token_by_secret(text).is_some()
                 || text.parse().is_ok_and(|id| self.token(id).is_some())
@@ -104,6 +110,7 @@ impl Acls {
                 self.check_bootstrap(*reset)?;
                 self.check_unused(token)
             }
+            AclChange::Login(change) => self.check_login(change),
             AclChange::Delete(..) | AclChange::Initialize(_) | AclChange::Replace(..) => Ok(()),
         }
     }
@@ -113,6 +120,7 @@ impl Acls {
         match change {
             AclChange::Create(object) | AclChange::Update(object) => self.put(index, object),
             AclChange::Delete(kind, id) => self.remove(index, kind, id),
+            AclChange::Login(change) => self.change_logins(index, change),
             AclChange::Bootstrap(token, _) => {
                 self.bootstrap_index = index;
                 self.put(index, Object::Token(token));
@@ -149,6 +157,9 @@ impl Store {
     ) -> Result<Applied, Denied> {
         (self.index, self.at) = (index, at);
         self.guarded(command.guard.as_ref())?.require(Resource::Acl.write(""))?;
+        if matches!(&command.change, AclChange::Login(it) if !self.acls().logins.still_grant(it)) {
+            return Ok(Applied::Change(Ok(false)));
+        }
         match self.acls().check(&command.change) {
             Ok(()) => {}
             Err(Conflict::Denied(denied)) => return Err(denied),

@@ -1,7 +1,8 @@
-//! The tables of policies, roles and tokens.
+//! The tables of policies, roles and tokens, and of what logins need.
 
 mod apply;
 mod judge;
+mod login;
 mod visible;
 
 use std::hash::{BuildHasherDefault, DefaultHasher};
@@ -15,7 +16,7 @@ use uuid::Uuid;
 use super::Store;
 use super::weight::Table;
 use crate::acl::{
-    ANONYMOUS, ANONYMOUS_SECRET, DefaultPolicy, Grants, Identity, Kind, Object, Policy, Role,
+    ANONYMOUS, ANONYMOUS_SECRET, AuthMethod, BindingRule, DefaultPolicy, Grants, Identity, Kind, Object, Policy, Role,
     Secret, Subject, Token,
 };
 pub(crate) use visible::Scope;
@@ -41,6 +42,9 @@ pub(super) enum AclItem {
     Token(Arc<AclRow<Token>>),
     /// The index of the last bootstrap.
     Bootstrap(u64),
+    /// These two from protocol level 9.
+    Method(Arc<AclRow<AuthMethod>>),
+    Rule(Arc<AclRow<BindingRule>>),
 }
 
 impl AclItem {
@@ -49,7 +53,16 @@ impl AclItem {
         match self {
             Self::Role(row) => !row.object.grants.templates.is_empty(),
             Self::Token(row) => !row.object.grants.templates.is_empty(),
-            Self::Policy(_) | Self::Bootstrap(_) => false,
+            Self::Policy(_) | Self::Bootstrap(_) | Self::Method(_) | Self::Rule(_) => false,
+        }
+    }
+
+    /// Whether a server below protocol level 9 could not read it, or would drop a field of it.
+    pub(crate) fn has_logins(&self) -> bool {
+        match self {
+            Self::Method(_) | Self::Rule(_) => true,
+            Self::Token(row) => !row.object.auth_method.is_empty(),
+            Self::Policy(_) | Self::Role(_) | Self::Bootstrap(_) => false,
         }
     }
 
@@ -58,6 +71,8 @@ impl AclItem {
             Self::Policy(row) => row.modify_index,
             Self::Role(row) => row.modify_index,
             Self::Token(row) => row.modify_index,
+            Self::Method(row) => row.modify_index,
+            Self::Rule(row) => row.modify_index,
             Self::Bootstrap(index) => *index,
         }
     }
@@ -115,6 +130,7 @@ pub(crate) struct Acls {
     pub(crate) policies: Named<Policy>,
     pub(crate) roles: Named<Role>,
     pub(super) tokens: Table<Uuid, Arc<AclRow<Token>>>,
+    pub(crate) logins: login::LoginTables,
     secrets: BySecret,
     expiries: OrdSet<(u64, Uuid)>,
     /// 0 before the first bootstrap.
@@ -133,6 +149,7 @@ static BUILT_INS: LazyLock<Arc<Acls>> = LazyLock::new(|| {
         policies: Named::new(|policy| &policy.name),
         roles: Named::new(|role| &role.name),
         tokens: Table::default(),
+        logins: login::LoginTables::default(),
         secrets: BySecret::default(),
         expiries: OrdSet::new(),
         bootstrap_index: 0,
@@ -224,6 +241,10 @@ impl Acls {
                 self.secrets.insert(token.secret.clone(), Arc::clone(&row));
                 self.tokens.insert(token.accessor, row);
             }
+            AclItem::Method(row) => {
+                self.logins.methods.insert(row.object.name.to_ascii_lowercase(), row);
+            }
+            AclItem::Rule(row) => drop(self.logins.rules.insert(row.object.id, row)),
             AclItem::Bootstrap(index) => self.bootstrap_index = index,
         }
     }
@@ -270,7 +291,7 @@ impl Acls {
                     let grants = acls.synthesize(index, &row.object.grants);
                     Object::Token(Token { grants, ..row.object.clone() })
                 }
-                AclItem::Token(_) | AclItem::Policy(_) | AclItem::Bootstrap(_) => continue,
+                _ => continue,
             };
             acls.put(index, object);
         }
@@ -295,7 +316,10 @@ impl Acls {
         let tokens = self.tokens.values().cloned().map(AclItem::Token);
         let bootstrap =
             (self.bootstrap_index > 0).then_some(AclItem::Bootstrap(self.bootstrap_index));
-        bootstrap.into_iter().chain(policies).chain(roles).chain(tokens).collect()
+        let methods = self.logins.methods.values().cloned().map(AclItem::Method);
+        let rules = self.logins.rules.values().cloned().map(AclItem::Rule);
+        let objects = policies.chain(roles).chain(tokens).chain(methods).chain(rules);
+        bootstrap.into_iter().chain(objects).collect()
     }
 }
 

@@ -1,5 +1,6 @@
 //! ACLs: the endpoints that manage them, and the lookup of a caller's rights.
 
+mod logins;
 mod objects;
 mod resolve;
 

@@ -35,7 +35,7 @@ pub(crate) async fn read(
     let (method, result, fields) = match wanted {
         AclRead::Token(it) => token(id(Some(*it)), "accessor"),
         AclRead::OwnToken => token(caller.token.into(), "secret"),
-        AclRead::Tokens { policy, role, .. } => (
+        AclRead::Tokens { policy, role, method, .. } => (
             "ACL.TokenList",
             "Tokens",
             vec![
@@ -43,6 +43,7 @@ pub(crate) async fn read(
                 ("IncludeLocal", true.into()),
                 ("Policy", id(*policy)),
                 ("Role", id(*role)),
+                ("AuthMethod", method.as_deref().unwrap_or_default().into()),
             ],
         ),
         AclRead::Policy(it) => ("ACL.PolicyRead", "Policy", named(it, "PolicyID", "PolicyName")),
@@ -54,6 +55,7 @@ pub(crate) async fn read(
             let fields = vec![("PolicyID", id(Some(Uuid::from_u128(1))))];
             return Ok((caller.call("ACL.PolicyRead", fields).await?, read.answer(format)?));
         }
+        AclRead::Logins(read) => return super::logins::read(caller, read, format).await,
         AclRead::ExpandedToken(..) => return Err(Error::unsupported("an expanded token")),
         AclRead::Explain { .. } | AclRead::Copy { .. } => {
             return Err(Error::unsupported("this report"));
@@ -122,6 +124,7 @@ pub(crate) async fn write(
             ]);
             ("ACL.TokenClone", vec![("ACLToken", token), ("Create", true.into())])
         }
+        AclMutation::Login(write) => return super::logins::write(caller, write, format).await,
         AclMutation::Delete(kind, id) => {
             let (method, field) = match kind {
                 Kind::Policy => ("ACL.PolicyDelete", "PolicyID"),
@@ -163,6 +166,7 @@ fn token(id: Option<Uuid>, draft: &TokenDraft) -> Value {
         ("Description", (*draft.description).into()),
         ("Local", draft.is_local.unwrap_or(false).into()),
         ("ExpirationTime", draft.expires.map_or(Value::Nil, time)),
+        ("AuthMethod", (*draft.auth_method).into()),
         ("ExpirationTTL", draft.ttl.unwrap_or(0).into()),
     ];
     map(grants(&draft.links).into_iter().chain(fields))

@@ -80,11 +80,15 @@ impl Printer {
             Kind::Token => &["AccessorID", "SecretID", "Description", "Local"],
             Kind::Policy => &["ID", "Name", "Description", "Datacenters"],
             Kind::Role => &["ID", "Name", "Description"],
+            Kind::AuthMethod | Kind::BindingRule => {
+                return super::logins::lines(kind, object, is_listed, self.has_meta);
+            }
         };
         let fields =
             fields.iter().filter(|field| !is_listed || !matches!(**field, "Name" | "SecretID"));
         let mut rows: Vec<(&str, String)> =
             fields.map(|field| (*field, plain(&object[field]))).collect();
+        rows.extend(object.get("AuthMethod").map(|it| ("Auth Method", plain(it))));
         for (label, field) in [("Create Time", "CreateTime"), ("Expiration Time", "ExpirationTime")]
         {
             rows.extend(object.get(field).map(|time| (label, go_time(time))));
@@ -117,7 +121,9 @@ impl Printer {
         say(&if self.is_json {
             format!("{object:#}")
         } else {
-            self.lines(kind, object, false).join("\n") + "\n"
+            // Consul prints no blank line after an auth method.
+            let end = if kind == Kind::AuthMethod { "" } else { "\n" };
+            self.lines(kind, object, false).join("\n") + end
         });
     }
 

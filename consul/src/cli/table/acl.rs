@@ -4,17 +4,17 @@ use super::Kind::{Duration, List, Switch, Text};
 use super::{Command, Flag, command};
 use crate::cli::acl::{self, Kind::Policy, Kind::Role, Kind::Token, edit, template};
 
-const FORMAT: Flag = Flag("format", Text("pretty"), "The output format: pretty or json");
+pub(super) const FORMAT: Flag = Flag("format", Text("pretty"), "The output format: pretty or json");
 const META: Flag = Flag("meta", Switch, "Also shows the hash and the Raft indexes");
-const ID: Flag = Flag("id", Text(""), "The ID, or a unique prefix of it");
+pub(super) const ID: Flag = Flag("id", Text(""), "The ID, or a unique prefix of it");
 const ACCESSOR: Flag = Flag("accessor-id", Text(""), "The same as -id");
-const NAME: Flag = Flag("name", Text(""), "The name");
-const DESCRIPTION: Flag = Flag("description", Text(""), "A description");
+pub(super) const NAME: Flag = Flag("name", Text(""), "The name");
+pub(super) const DESCRIPTION: Flag = Flag("description", Text(""), "A description");
 const RULES: Flag =
     Flag("rules", Text(""), "The rules in HCL or JSON: the text, @FILE, or - for standard input");
 const VALID: Flag =
     Flag("valid-datacenter", List, "A datacenter in which it applies; may be given many times");
-const NO_MERGE: Flag =
+pub(super) const NO_MERGE: Flag =
     Flag("no-merge", Switch, "Replaces the object: what is not given is removed");
 const POLICY_ID: Flag =
     Flag("policy-id", List, "A policy to link, by ID or its prefix; may be given many times");

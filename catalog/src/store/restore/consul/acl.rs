@@ -17,7 +17,7 @@ use crate::acl::{
 use crate::store::acl::AclItem;
 use crate::store::{AclRow, Acls, Store};
 
-fn stored<T>(object: T, row: Object<'_>, index: u64) -> Arc<AclRow<T>> {
+pub(super) fn stored<T>(object: T, row: Object<'_>, index: u64) -> Arc<AclRow<T>> {
     let (create_index, modify_index) = indexes(row, index);
     Arc::new(AclRow { object, create_index, modify_index })
 }
@@ -139,6 +139,7 @@ pub(super) fn read_token(row: Object<'_>, index: u64, inventory: &mut Inventory)
         is_local: row.is("Local"),
         created: row.time("CreateTime").unwrap_or(0),
         expires: row.time("ExpirationTime"),
+        auth_method: row.text("AuthMethod"),
     };
     inventory.keep("ACL tokens");
     items.push(AclItem::Token(stored(token, row, index)));
@@ -250,5 +251,8 @@ pub(super) fn write_token(row: &AclRow<Token>, acls: &Acls) -> Value {
         ("CreateTime", object::time(token.created)),
         ("ExpirationTime", token.expires.map_or(Value::Nil, object::time)),
     ]);
+    if !token.auth_method.is_empty() {
+        fields.push(("AuthMethod", (*token.auth_method).into()));
+    }
     hashed(fields, row)
 }

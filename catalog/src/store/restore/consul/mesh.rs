@@ -49,7 +49,7 @@ pub fn to_json(value: &Value) -> Json {
     }
 }
 
-fn from_json(value: &Json) -> Value {
+pub(super) fn from_json(value: &Json) -> Value {
     match value {
         Json::Null => Value::Nil,
         Json::Bool(value) => (*value).into(),

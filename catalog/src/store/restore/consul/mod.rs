@@ -4,6 +4,7 @@
 //! strings, and whatever is empty may be nil. Times are 15 bytes in Go's binary form.
 
 mod acl;
+mod login;
 mod mesh;
 mod names;
 #[doc(hidden)]
@@ -41,6 +42,8 @@ const INDEX: u8 = 16;
 const TOKEN: u8 = 17;
 const POLICY: u8 = 19;
 const ROLE: u8 = 23;
+const BINDING_RULE: u8 = 25;
+const AUTH_METHOD: u8 = 27;
 /// The row of the index table that says when ACLs were bootstrapped.
 const BOOTSTRAP_INDEX: &str = "acl-token-bootstrap";
 

@@ -29,8 +29,6 @@ pub(super) fn of_record(kind: u8, value: &Value) -> Option<String> {
                 format!("{kind}/{}", it.object_or_empty("Entry").text("Name"))
             })
         }
-        25 => Object::read(value, |it| format!("{} of {}", it.text("ID"), it.text("AuthMethod"))),
-        27 => Object::read(value, of_row),
         _ => return None,
     }
     .ok()

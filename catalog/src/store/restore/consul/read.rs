@@ -7,8 +7,8 @@ use rmpv::Value;
 
 use super::object::{Cause, Object, decode};
 use super::{
-    AUTOPILOT, BOOTSTRAP_INDEX, CA_RECORDS, COORDINATES, INDEX, Inventory, KEY, LEGACY_TOKEN,
-    POLICY, QUERY, REGISTRATION, ROLE, SESSION, StateError, TOKEN, acl, names, rows,
+    AUTH_METHOD, AUTOPILOT, BINDING_RULE, BOOTSTRAP_INDEX, CA_RECORDS, COORDINATES, INDEX, Inventory, KEY, LEGACY_TOKEN,
+    POLICY, QUERY, REGISTRATION, ROLE, SESSION, StateError, TOKEN, acl, login, names, rows,
 };
 use crate::entry::{QueryOptions, folded};
 use crate::store::acl::AclItem;
@@ -25,8 +25,6 @@ fn unsupported(kind: u8) -> Option<String> {
         12 => "intentions",
         13..=15 | 21 => CA_RECORDS,
         22 => "config entries",
-        25 => "ACL binding rules",
-        27 => "ACL auth methods",
         _ => return Some(format!("records of type {kind}, which Consul 1.8 does not have")),
     };
     Some(known.to_owned())
@@ -37,6 +35,7 @@ struct Reader {
     inventory: Inventory,
     /// The ids of other namespaces' services on the current node, whose checks follow them.
     foreign: BTreeSet<String>,
+    methods: login::Methods,
 }
 
 fn empty_chunk(index: u64) -> Snapshot {
@@ -69,6 +68,7 @@ fn read_records(
         chunk: empty_chunk(index),
         inventory: Inventory::default(),
         foreign: BTreeSet::new(),
+        methods: login::Methods::default(),
     };
     let (mut record, mut bytes) = (0, 0);
     loop {
@@ -83,6 +83,7 @@ fn read_records(
             }
         }
         if size == 0 {
+            reader.methods.note_missing(&mut reader.inventory);
             return Ok(reader.inventory);
         }
     }
@@ -106,7 +107,7 @@ impl Reader {
             (COORDINATES, Value::Nil) => {}
             (
                 kind @ (REGISTRATION | KEY | SESSION | LEGACY_TOKEN | QUERY | AUTOPILOT | INDEX
-                | TOKEN | POLICY | ROLE),
+                | TOKEN | POLICY | ROLE | BINDING_RULE | AUTH_METHOD),
                 _,
             ) => {
                 Object::read(&value, |row| self.row(kind, row))?;
@@ -146,6 +147,8 @@ impl Reader {
             TOKEN => chunk.acls.extend(acl::read_token(row, index, inventory)),
             POLICY => chunk.acls.push(acl::read_policy(row, index, inventory)),
             ROLE => chunk.acls.push(acl::read_role(row, index, inventory)),
+            BINDING_RULE => chunk.acls.push(self.methods.read_rule(row, index, inventory)),
+            AUTH_METHOD => chunk.acls.push(self.methods.read_method(row, index, inventory)),
             _ => {}
         }
     }

@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use super::object::{map, row, text_map};
 use super::{
-    AUTOPILOT, BOOTSTRAP_INDEX, COORDINATES, INDEX, Inventory, KEY, POLICY, QUERY, REGISTRATION,
-    ROLE, SESSION, TOKEN, acl, regexp, values,
+    AUTH_METHOD, AUTOPILOT, BINDING_RULE, BOOTSTRAP_INDEX, COORDINATES, INDEX, Inventory, KEY, POLICY, QUERY, REGISTRATION,
+    ROLE, SESSION, TOKEN, acl, login, regexp, values,
 };
 use crate::entry::{Listeners, check_meta};
 use crate::store::{CheckRow, NodeRow, QueryRow, Row, ServiceRow, Store, template};
@@ -171,6 +171,12 @@ impl<W: Write> Writer<W> {
         acls.roles
             .all()
             .try_for_each(|it| self.counted(ROLE, "ACL roles", &acl::write_role(it, acls)))?;
+        for method in acls.logins.all_methods() {
+            self.counted(AUTH_METHOD, "ACL auth methods", &login::write_method(method))?;
+        }
+        for rule in acls.logins.rules_of(None) {
+            self.counted(BINDING_RULE, "ACL binding rules", &login::write_rule(rule))?;
+        }
         if acls.bootstrap_index == 0 {
             return Ok(());
         }

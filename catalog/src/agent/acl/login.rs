@@ -1,0 +1,63 @@
+//! Connects [`Logins`](crate::login::Logins) to the agent: it is handed the state, and its decisions are carried out.
+
+use std::sync::Arc;
+
+use crate::acl::Authorizer;
+use crate::agent::task::{Task, Wait};
+use crate::agent::{Agent, Output};
+use crate::api::{self, AclRead, Consistency, Operation, Query};
+use crate::login::{Context, Decision, LoginWrite, Report};
+use crate::rpc::{RpcRequest, RpcResponse};
+
+/// Takes the next step of a request on the leader.
+pub(super) fn write(agent: &mut Agent, task: Box<Task>, write: &LoginWrite, caller: &Authorizer) {
+    let (ids, wall) = ([agent.new_id(), agent.new_id()], agent.wall_nanos());
+    let context = Context {
+        acls: agent.view.store.acls(),
+        datacenter: &agent.datacenter,
+        is_primary: agent.acl.gate.primary().is_none(),
+        caller: caller.accessor(),
+        request: (task.id, task.began),
+        now: agent.now,
+        wall,
+        ids,
+    };
+    match agent.acl.logins.decide(write, &context) {
+        // A logout needs no right, so nothing is left to judge when its entry is applied.
+        Ok(Decision::Propose(change)) if matches!(write, LoginWrite::Logout) => {
+            agent.propose_acl(task, change, Authorizer::open());
+        }
+        Ok(Decision::Propose(change)) => agent.propose_acl(task, change, caller),
+        Ok(Decision::Wait(until, job)) => {
+            agent.outputs.extend(job.map(|job| Output::Login(Box::new(job))));
+            agent.park(task, Wait::Retry, until);
+        }
+        Err(error) => {
+            agent.finish(task, Ok(RpcResponse::Api(api::Error::from(error).into()).into()));
+        }
+    }
+}
+
+/// Continues the requests that have waited for a job of the driver.
+pub(in crate::agent) fn continue_logins(agent: &mut Agent, report: Report) {
+    for id in agent.acl.logins.on_report(report) {
+        if agent.tasks.get(id).is_some_and(|task| matches!(task.wait, Wait::Retry)) {
+            agent.on_task_timeout(id);
+        }
+    }
+}
+
+/// The request for the leader, if a follower is asked for the caller's own token and lacks it. Nomad reads its token with
+/// `?stale` right after the login, when the entry may not have arrived here.
+pub(super) fn own_token_at_leader(agent: &Agent, task: &Task) -> Option<Arc<RpcRequest>> {
+    let (RpcRequest::Api(request), Some(read)) = (&*task.request, task.read()) else { return None };
+    let status = &agent.view.status;
+    let is_missing = matches!(&read.query, Query::Acl(it) if matches!(**it, AclRead::OwnToken))
+        && read.consistency == Consistency::Stale
+        && status.leader.is_some_and(|leader| leader != status.id)
+        && agent.view.store.acls().token_by_secret(task.token()).is_none();
+    is_missing.then(|| {
+        let read = api::Read { consistency: Consistency::Leader, max_stale: None, ..read.clone() };
+        Arc::new(RpcRequest::Api(api::Request { operation: Operation::Read(read), ..request.clone() }))
+    })
+}

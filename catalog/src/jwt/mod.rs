@@ -1,0 +1,16 @@
+//! JSON Web Tokens: the settings of an auth method, the keys of its issuer, and the checks of one token.
+//!
+//! The driver verifies signatures, because the library for that does not build for WebAssembly without a C compiler.
+
+mod config;
+mod error;
+mod keys;
+mod token;
+
+pub(crate) use config::Config;
+pub(crate) use error::{InvalidJwt, InvalidMethod};
+pub use keys::{Algorithm, FetchError, Key, KeySource, Material, Signed, key_set, key_set_url};
+pub(crate) use token::Jwt;
+
+/// The only type of auth method that can log in.
+pub const TYPE: &str = "jwt";

@@ -1,0 +1,1 @@
+//! Logins on a leader's state.
