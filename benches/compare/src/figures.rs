@@ -176,6 +176,19 @@ pub(crate) const FIGURES: &[Figure] = figures! {
     "fanout.agents" "fan-out through agents: last answer" "ms" 0 Goal::NotAbove, "as above";
     "fanout.cached_cpu" "fan-out with `?cached`: server CPU time" "ms" 1 Goal::Share(0.1), "the same through the agents' caches";
     "fanout.cached" "fan-out with `?cached`: last answer" "ms" 0 Goal::NotAbove, "as above";
+    "secure.put" "with TLS and ACLs: writes, one client" "per s" 0 Goal::NotBelow,
+        "three servers and a client agent with mutual TLS on port 8300, gossip encryption and `default_policy = \"deny\"`. Values of 100 \
+         bytes go to the client's HTTP port, with a token that has one policy";
+    "secure.put_cpu" "with TLS and ACLs: CPU time per write" "µs" 0 Goal::Share(0.4), "of all four agents together, with that one client";
+    "secure.put64" "with TLS and ACLs: writes, 64 clients" "per s" 0 Goal::Times(2.0), "the same on 64 connections";
+    "secure.get" "with TLS and ACLs: default reads" "per s" 0 Goal::Times(2.0), "8 clients read one key through the client agent";
+    "secure.stale" "with TLS and ACLs: `stale` reads" "per s" 0 Goal::Times(2.0), "the same with `?stale`";
+    "secure.watch_memory" "watches over HTTP/2: memory for each" "KiB" 1 Goal::Share(0.5),
+        "growth of the anonymous memory of all four agents. A fifth as many services as above have one stale blocking query each at the \
+         client's HTTPS port, on as few connections as the agent's limit of streams allows";
+    "secure.watch_cpu" "watches over HTTP/2: CPU time per change" "µs" 0 Goal::Share(0.5),
+        "of all four agents together, for the write, the answer and the next query; a tenth of the services change, one at a time";
+    "secure.anonymous" "with TLS and ACLs: anonymous memory" "MiB" 1 Goal::None, "of all four agents together, after all this";
 };
 
 /// Median and extremes of the rounds.

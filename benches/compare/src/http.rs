@@ -36,6 +36,14 @@ pub(crate) fn request(method: &str, target: &str, body: &[u8]) -> Vec<u8> {
     [format!("{method} {target} HTTP/1.1\r\nHost: x\r\n{length}\r\n").as_bytes(), body].concat()
 }
 
+/// The same with an ACL token.
+pub(crate) fn request_as(token: &str, method: &str, target: &str, body: &[u8]) -> Vec<u8> {
+    let mut bytes = request(method, target, body);
+    let at = find(&bytes, b"Host:").unwrap_or_default();
+    bytes.splice(at..at, format!("X-Consul-Token: {token}\r\n").into_bytes());
+    bytes
+}
+
 impl Connection {
     /// Connects; the server may still be starting.
     pub(crate) fn open(address: SocketAddr, within: Duration) -> Result<Self, Failure> {

@@ -16,6 +16,7 @@ mod rpc;
 mod sections;
 mod server;
 mod watch;
+mod watches;
 
 use std::collections::BTreeMap;
 use std::io::Write;

@@ -24,6 +24,10 @@ const CONFIG: &str = r#"{"disable_update_check": true, "ports": {"grpc": -1},
 const PATIENT: &str = r#"{"gossip_lan": {"probe_interval": "60s", "probe_timeout": "50s"},
     "performance": {"raft_multiplier": 1, "rpc_hold_timeout": "100s"}}"#;
 
+/// The secret of the management token, with which the agents of [`Server::secure`] also register themselves.
+pub(crate) const MANAGEMENT: &str = "11111111-0000-4000-8000-000000000000";
+const AUTHORITY: &str = "consul-agent-ca.pem";
+
 #[derive(Debug)]
 pub(crate) struct Server {
     program: PathBuf,
@@ -63,6 +67,45 @@ impl Server {
             std::fs::write(&path, PATIENT).map_err(Failure::system(path.display().to_string()))?;
         }
         Ok(agents)
+    }
+
+    /// Three servers and then a client, with TLS, gossip encryption and ACLs. They do not run yet.
+    pub(crate) fn secure(place: &mut Place) -> Result<Vec<Self>, Failure> {
+        let mut agents = Self::three(place)?;
+        let mut client = Self::beside(place, 4, agents[0].joins.clone())?;
+        client.is_client = true;
+        agents.push(client);
+        let dir = agents[0].dir.clone();
+        for words in ["tls ca create", "tls cert create -server", "tls cert create -client"] {
+            let output =
+                Command::new(&place.program).args(words.split(' ')).current_dir(&dir).output();
+            if !output.map_err(Failure::system(words))?.status.success() {
+                return Err(Failure::Cluster(format!("{words} has failed")));
+            }
+        }
+        for agent in &agents {
+            let name = if agent.is_client { "dc1-client-consul-0" } else { "dc1-server-consul-0" };
+            let mut config = serde_json::json!({
+                "encrypt": "3lg9DxVfKNzI8O+IQ5Ek+Q==", "retry_interval": "1s", "ports": {"https": 8501},
+                "ca_file": dir.join(AUTHORITY), "cert_file": dir.join(format!("{name}.pem")), "key_file": dir.join(format!("{name}-key.pem")),
+                "verify_incoming_rpc": true, "verify_outgoing": true, "verify_server_hostname": true, "primary_datacenter": "dc1",
+                "acl": {"enabled": true, "default_policy": "deny", "tokens": {"agent": MANAGEMENT}},
+            });
+            if !agent.is_client {
+                config["acl"]["tokens"]["master"] = MANAGEMENT.into();
+            }
+            let path = agent.dir.join("secure.json");
+            std::fs::write(&path, config.to_string())
+                .map_err(Failure::system(path.display().to_string()))?;
+        }
+        std::fs::copy(dir.join(AUTHORITY), agents[3].authority())
+            .map_err(Failure::system(AUTHORITY))?;
+        Ok(agents)
+    }
+
+    /// The file with the CA of an agent of [`Self::secure`].
+    pub(crate) fn authority(&self) -> PathBuf {
+        self.dir.join(AUTHORITY)
     }
 
     fn beside(place: &Place, number: u8, joins: Vec<Ipv4Addr>) -> Result<Self, Failure> {

@@ -41,7 +41,9 @@ pub use crate::query::Failover;
 pub use acl::AclWrite;
 pub(crate) use acl::{AclCopy, AclReply};
 #[doc(hidden)]
-pub use acl::{AclMutation, AclRead, Links, LoginRead, Reference, Resolver, TemplateRead, TokenDraft};
+pub use acl::{
+    AclMutation, AclRead, Links, LoginRead, Reference, Resolver, TemplateRead, TokenDraft,
+};
 pub use autopilot::ClusterHealth;
 pub(crate) use extract::SETS_MAX;
 #[doc(hidden)]

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::acl::{AuthMethod, Authorizer, BindingRule, DefaultPolicy, Identity, Kind, Object, Subject, Token};
+use crate::acl::{
+    AuthMethod, Authorizer, BindingRule, DefaultPolicy, Identity, Kind, Object, Subject, Token,
+};
 
 /// The first byte of a log entry that holds an [`AclCommand`].
 pub(crate) const ACL_TAG: u8 = 0xf4;
@@ -59,7 +61,11 @@ pub(crate) enum LoginChange {
     UpdateRule(BindingRule),
     DeleteRule(Uuid),
     /// Creates the token of a login, if its auth method and the rules that have applied still have these modify indexes.
-    Issue { token: Token, method_index: u64, rules: Vec<(Uuid, u64)> },
+    Issue {
+        token: Token,
+        method_index: u64,
+        rules: Vec<(Uuid, u64)>,
+    },
 }
 
 impl AclChange {

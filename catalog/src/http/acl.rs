@@ -105,11 +105,8 @@ fn links(fields: &mut Fields) -> Links {
 }
 
 fn draft(fields: &mut Fields) -> TokenDraft {
-    for (name, remedy) in [
-        ("Rules", NO_LEGACY),
-        ("Legacy", NO_LEGACY),
-        ("Name", "use Description"),
-    ] {
+    for (name, remedy) in [("Rules", NO_LEGACY), ("Legacy", NO_LEGACY), ("Name", "use Description")]
+    {
         unsupported(fields, name, remedy);
     }
     let expires = fields.text("expiration_time").and_then(|text| {
@@ -196,7 +193,11 @@ pub(super) fn policy(ask: &mut Ask<'_>) -> Outcome {
 
 /// Go's client escapes the slash of a name such as `builtin/global-read-only` twice. No valid name has a `%` of its own.
 fn unescaped(name: String) -> String {
-    if name.contains('%') { String::from_utf8_lossy(&target::decode(&name)).into_owned() } else { name }
+    if name.contains('%') {
+        String::from_utf8_lossy(&target::decode(&name)).into_owned()
+    } else {
+        name
+    }
 }
 
 pub(super) fn policy_by_name(ask: &mut Ask<'_>) -> Outcome {
@@ -282,7 +283,9 @@ pub(super) fn other(ask: &mut Ask<'_>) -> Outcome {
             410,
             "Legacy ACL tokens are not supported: use /v1/acl/token and /v1/acl/policy",
         ),
-        "oidc" => Response::text(501, "Logins by OIDC are not supported: use an auth method of type jwt"),
+        "oidc" => {
+            Response::text(501, "Logins by OIDC are not supported: use an auth method of type jwt")
+        }
         _ => Response::empty(404),
     })
 }

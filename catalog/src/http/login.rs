@@ -95,7 +95,9 @@ pub(super) fn rule(ask: &mut Ask<'_>) -> Outcome {
             (rule, given) if path.is_empty() && given.is_empty() => {
                 ask.write_logins(LoginWrite::CreateRule(rule))
             }
-            _ if path.is_empty() => Err(bad("Cannot specify the ID when creating a new BindingRule")),
+            _ if path.is_empty() => {
+                Err(bad("Cannot specify the ID when creating a new BindingRule"))
+            }
             (rule, given) if given.is_empty() || given.eq_ignore_ascii_case(&path) => {
                 let rule = BindingRule { id: id("The ID", &path)?, ..rule };
                 ask.write_logins(LoginWrite::UpdateRule(rule))

@@ -102,7 +102,11 @@ impl Entries {
     /// Claims by the names that they are mapped to.
     fn mappings(&mut self, key: &'static str) -> Result<BTreeMap<String, String>, InvalidMethod> {
         let pairs: Vec<_> = self.take((key, "an object of texts"), |value| {
-            value.as_object()?.iter().map(|(claim, name)| Some((text(name)?, claim.clone()))).collect()
+            value
+                .as_object()?
+                .iter()
+                .map(|(claim, name)| Some((text(name)?, claim.clone())))
+                .collect()
         })?;
         let mut claims = BTreeMap::new();
         for (name, claim) in pairs {
@@ -116,7 +120,8 @@ impl Entries {
     /// Whole seconds. As in Consul, a number counts nanoseconds, 0 means the default, and a negative one means none.
     fn leeway(&mut self, key: &'static str, default: i64) -> Result<i64, InvalidMethod> {
         let nanos = self.take((key, "a duration such as \"90s\", or nanoseconds"), |value| {
-            let of_text = |it: &str| it.parse().ok().or_else(|| uwasa_core::duration::parse(it).ok());
+            let of_text =
+                |it: &str| it.parse().ok().or_else(|| uwasa_core::duration::parse(it).ok());
             value.as_str().map_or_else(|| crate::fields::whole(value), of_text)
         })?;
         Ok(if nanos == 0 { default } else { nanos.max(0) / 1_000_000_000 })
@@ -124,7 +129,8 @@ impl Entries {
 
     fn source(&mut self) -> Result<KeySource, InvalidMethod> {
         let (set, set_ca) = (self.url("JWKSURL")?, self.text("JWKSCACert")?);
-        let (issuer, issuer_ca) = (self.url("OIDCDiscoveryURL")?, self.text("OIDCDiscoveryCACert")?);
+        let (issuer, issuer_ca) =
+            (self.url("OIDCDiscoveryURL")?, self.text("OIDCDiscoveryCACert")?);
         let pem = self.texts("JWTValidationPubKeys")?;
         if set.is_empty() && !set_ca.is_empty() {
             return Err(InvalidMethod::StrayCa("JWKSCACert", "JWKSURL"));
@@ -148,7 +154,9 @@ impl Entries {
         // Consul also takes ES512, which `ring` lacks. A method that has it beside others works with those.
         let is_spare = |name: &&String| *name == "ES512" && names.iter().any(|it| it != "ES512");
         let needed = names.iter().filter(|name| !is_spare(name));
-        needed.map(|it| Algorithm::named(it).ok_or_else(|| InvalidMethod::Algorithm(shown(it)))).collect()
+        needed
+            .map(|it| Algorithm::named(it).ok_or_else(|| InvalidMethod::Algorithm(shown(it))))
+            .collect()
     }
 
     fn finish(self) -> Result<(), InvalidMethod> {

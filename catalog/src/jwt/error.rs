@@ -38,7 +38,9 @@ pub(crate) enum InvalidMethod {
 
 #[derive(PartialEq, Eq, Debug, Error)]
 pub(crate) enum InvalidJwt {
-    #[error("BearerToken must be three parts in base64url, joined by dots, of which the first two are JSON objects")]
+    #[error(
+        "BearerToken must be three parts in base64url, joined by dots, of which the first two are JSON objects"
+    )]
     Malformed,
     #[error("its header has crit, and no extension is supported")]
     Critical,

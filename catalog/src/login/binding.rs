@@ -53,7 +53,10 @@ impl Claims {
             let Some(found) = find(claim) else { continue };
             let items = found.as_array().map_or(std::slice::from_ref(found), Vec::as_slice);
             let wrong = || InvalidJwt::Claim(shown(claim), "a list of texts, numbers or booleans");
-            lists.insert(name.clone(), items.iter().map(text).collect::<Option<_>>().ok_or_else(wrong)?);
+            lists.insert(
+                name.clone(),
+                items.iter().map(text).collect::<Option<_>>().ok_or_else(wrong)?,
+            );
         }
         Ok(Self(json!({"value": values, "list": lists})))
     }
@@ -70,7 +73,11 @@ pub(super) struct Selectors(BTreeMap<String, Filter>);
 
 impl Selectors {
     /// Whether a rule applies to an identity.
-    pub(super) fn holds(&mut self, rule: &BindingRule, claims: &Claims) -> Result<bool, InvalidRule> {
+    pub(super) fn holds(
+        &mut self,
+        rule: &BindingRule,
+        claims: &Claims,
+    ) -> Result<bool, InvalidRule> {
         let invalid = |why: String| InvalidRule::Selector(format!("in rule {}: {why}", rule.id));
         if !self.0.contains_key(&rule.selector) {
             if self.0.len() >= SELECTORS_MAX {
@@ -104,7 +111,8 @@ fn expand(
 type Pattern<'a> = ((&'static str, &'a str), fn(&str) -> bool);
 
 fn pattern(rule: &BindingRule) -> Result<Pattern<'_>, InvalidRule> {
-    let (name, variable) = (("BindName", &*rule.bind_name), ("BindVars.Name", &*rule.bind_variable));
+    let (name, variable) =
+        (("BindName", &*rule.bind_name), ("BindVars.Name", &*rule.bind_variable));
     match rule.bind_type.as_str() {
         TEMPLATED => match Template::named(&rule.bind_name) {
             None => Err(InvalidRule::Template(shown(&rule.bind_name))),

@@ -18,7 +18,9 @@ pub(crate) enum Error {
     Rule(#[from] InvalidRule),
     #[error("the JWT is refused: {0}")]
     Jwt(#[from] InvalidJwt),
-    #[error("BearerToken has {0} bytes, and the limit is {JWT_BYTES_MAX}: issue a JWT with fewer claims")]
+    #[error(
+        "BearerToken has {0} bytes, and the limit is {JWT_BYTES_MAX}: issue a JWT with fewer claims"
+    )]
     LargeJwt(usize),
     #[error("Meta has {0} bytes, and the limit is {META_BYTES_MAX}: send fewer or shorter fields")]
     LargeMeta(usize),
@@ -58,4 +60,3 @@ pub(crate) enum InvalidRule {
     #[error("BindName {0:?} is no templated policy: see consul acl templated-policy list")]
     Template(String),
 }
-

@@ -50,7 +50,8 @@ pub(super) enum Refresh {
 impl CachedKeys {
     /// Whether a login may use these keys without a fetch.
     pub(super) fn are_current(&self, source: &KeySource, now: Instant) -> bool {
-        let is_within = |at: Option<Instant>, limit| at.is_some_and(|it| now.nanos_since(it) < limit);
+        let is_within =
+            |at: Option<Instant>, limit| at.is_some_and(|it| now.nanos_since(it) < limit);
         if matches!(source, KeySource::Pem(_)) {
             return self.fetched.is_some();
         }

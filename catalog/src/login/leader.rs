@@ -85,7 +85,11 @@ pub(crate) struct Logins {
 
 impl Logins {
     /// Decides on a request from the current state. It may be asked any number of times about the same request.
-    pub(crate) fn decide(&mut self, write: &LoginWrite, cx: &Context<'_>) -> Result<Decision, Error> {
+    pub(crate) fn decide(
+        &mut self,
+        write: &LoginWrite,
+        cx: &Context<'_>,
+    ) -> Result<Decision, Error> {
         let deadline = cx.request.1.plus_nanos(TIMEOUT);
         if cx.now >= deadline {
             return Err(Error::Timeout);
@@ -119,7 +123,9 @@ impl Logins {
                 let Some(issuer) = self.issuers.values_mut().find(|it| it.awaits(ticket)) else {
                     return Vec::new();
                 };
-                if let Some(why) = result.as_ref().err().filter(|it| issuer.error.as_ref() != Some(it)) {
+                if let Some(why) =
+                    result.as_ref().err().filter(|it| issuer.error.as_ref() != Some(it))
+                {
                     tracing::warn!(target: "agent", "the keys of an ACL auth method cannot be loaded: {why}");
                 }
                 issuer.finish(result)
@@ -129,7 +135,8 @@ impl Logins {
                     return Vec::new();
                 };
                 let attempt = self.attempts.get_mut(&request);
-                if let Some(attempt) = attempt.filter(|it| it.verification == Some((version, None))) {
+                if let Some(attempt) = attempt.filter(|it| it.verification == Some((version, None)))
+                {
                     attempt.verification = Some((version, Some(is_valid)));
                 }
                 vec![request]
@@ -213,7 +220,8 @@ impl Logins {
             grants,
             is_local: method.token_locality != GLOBAL,
             created: cx.wall,
-            expires: (method.max_token_ttl > 0).then(|| cx.wall.saturating_add(method.max_token_ttl)),
+            expires: (method.max_token_ttl > 0)
+                .then(|| cx.wall.saturating_add(method.max_token_ttl)),
             auth_method: method.name.clone(),
         };
         let change = LoginChange::Issue { token, method_index: row.modify_index, rules };

@@ -12,8 +12,8 @@ mod request;
 mod tests;
 
 pub(crate) use error::Error;
-pub use leader::{Job, Report, Ticket};
 pub(crate) use leader::{Context, Decision, Logins};
+pub use leader::{Job, Report, Ticket};
 pub use request::{Credentials, LoginWrite};
 
 use crate::jwt::{Config, Jwt, key_set, key_set_url};

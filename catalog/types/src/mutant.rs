@@ -79,6 +79,12 @@ pub enum Mutant {
     /// A client forgets the clusters that it has left.
     #[doc(hidden)]
     RetiredServersBootFirst,
+    /// The leader takes every signature of a JWT for valid.
+    #[doc(hidden)]
+    TakesForgedJwt,
+    /// A logout is acknowledged, and its token stays.
+    #[doc(hidden)]
+    LogoutKeepsToken,
 }
 
 impl Mutant {
@@ -125,6 +131,13 @@ impl Mutant {
         (Self::ServerKeepsToken, "server_keeps_token"),
         (Self::ClientKeepsToken, "client_keeps_token"),
         (Self::RevokedRightReturns, "revoked_right_returns"),
+    ];
+
+    /// Those in logins.
+    #[doc(hidden)]
+    pub const LOGINS: &[(Self, &'static str)] = &[
+        (Self::TakesForgedJwt, "takes_forged_jwt"),
+        (Self::LogoutKeepsToken, "logout_keeps_token"),
     ];
 
     /// Those between datacenters.

@@ -17,8 +17,9 @@ pub(super) const ALL_METRICS: Effect =
 pub(super) const CIRCONUS: Effect =
     Ignored("metrics are not sent to Circonus; use Prometheus or statsd");
 pub(super) const FIXED_TIMER: Effect = Ignored("this interval is fixed");
-pub(super) const FIXED_HTTP_TIMEOUTS: Effect =
-    Ignored("the timeouts of HTTP are fixed, and idle connections give way to new ones; see docs/consul/limits.md");
+pub(super) const FIXED_HTTP_TIMEOUTS: Effect = Ignored(
+    "the timeouts of HTTP are fixed, and idle connections give way to new ones; see docs/consul/limits.md",
+);
 pub(super) const OWN_WAL: Effect =
     Ignored("Raft has a WAL of its own, which is compacted by its size");
 pub(super) const NO_GRPC: Effect = Ignored("agents do not use gRPC with each other");

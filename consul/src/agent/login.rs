@@ -73,9 +73,11 @@ async fn load(source: &KeySource) -> Result<Vec<Key>, LoadError> {
         TlsClient::new(ClientOptions { ca_pem: ca.clone(), remedy, ..ClientOptions::default() })
     };
     match source {
-        KeySource::Pem(texts) => {
-            texts.iter().enumerate().map(|(at, text)| read_pem(text).ok_or(LoadError::Pem(at))).collect()
-        }
+        KeySource::Pem(texts) => texts
+            .iter()
+            .enumerate()
+            .map(|(at, text)| read_pem(text).ok_or(LoadError::Pem(at)))
+            .collect(),
         KeySource::KeySet { url, ca } => fetch(url, &client(ca), jwt::key_set).await,
         KeySource::Discovery { url: issuer, ca } => {
             let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
@@ -110,7 +112,10 @@ fn read_pem(text: &str) -> Option<Key> {
     let key = |info: &SubjectPublicKeyInfo<'_>| {
         let parsed = info.parsed().ok()?;
         if let PublicKey::RSA(it) = &parsed {
-            return Key::new(Material::Rsa { modulus: it.modulus.into(), exponent: it.exponent.into() });
+            return Key::new(Material::Rsa {
+                modulus: it.modulus.into(),
+                exponent: it.exponent.into(),
+            });
         }
         let PublicKey::EC(point) = &parsed else { return None };
         Key::new(Material::Ec(point.data().into()))

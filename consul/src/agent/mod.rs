@@ -122,7 +122,9 @@ impl Agent {
                     (Effect::ReadBootstrapReset(id), _) => {
                         task::spawn(tokens::read_bootstrap_reset(Arc::clone(&agent), id));
                     }
-                    (Effect::Login(job), _) => drop(task::spawn(login::run(Arc::clone(&agent), *job))),
+                    (Effect::Login(job), _) => {
+                        drop(task::spawn(login::run(Arc::clone(&agent), *job)))
+                    }
                     (Effect::ReadMembers, _) => agent.scan_due.notify_one(),
                     (Effect::Unsaved, Some(persistence)) => persistence.wake(),
                     (Effect::Unsaved, None) => {

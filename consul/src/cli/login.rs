@@ -25,7 +25,8 @@ pub(super) enum LoginError {
 }
 
 pub(super) fn login(call: &Call) -> CommandResult {
-    let required = |flag| Some(call.text(flag)).filter(|it| !it.is_empty()).ok_or(LoginError::Missing(flag));
+    let required =
+        |flag| Some(call.text(flag)).filter(|it| !it.is_empty()).ok_or(LoginError::Missing(flag));
     let (method, sink) = (required("method")?, required("token-sink-file")?);
     let source = required("bearer-token-file")?;
     if !matches!(call.text("type"), "" | uwasa_catalog::jwt::TYPE) {
@@ -36,15 +37,18 @@ pub(super) fn login(call: &Call) -> CommandResult {
     if bearer.is_empty() {
         return Err(LoginError::NoBearer(source.to_owned()).into());
     }
-    let meta: Map<_, _> = call.pairs("meta")?.into_iter().map(|(key, it)| (key.to_owned(), it.into())).collect();
+    let meta: Map<_, _> =
+        call.pairs("meta")?.into_iter().map(|(key, it)| (key.to_owned(), it.into())).collect();
     // Before the login, so that a wrong path leaves no token behind. Only its owner can read such a file.
     let failed = |error| LoginError::Sink(sink.to_owned(), error);
     if Path::new(sink).is_dir() {
         return Err(failed(io::ErrorKind::IsADirectory.into()).into());
     }
     let directory = Path::new(sink).parent().filter(|it| !it.as_os_str().is_empty());
-    let mut file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new("."))).map_err(failed)?;
-    let (path, body) = ("/v1/acl/login", json!({"AuthMethod": method, "BearerToken": bearer, "Meta": meta}));
+    let mut file =
+        tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new("."))).map_err(failed)?;
+    let (path, body) =
+        ("/v1/acl/login", json!({"AuthMethod": method, "BearerToken": bearer, "Meta": meta}));
     let response = call.api.request_blocking("POST", path, &[], body.to_string());
     let token: Value = response.and_then(|it| parse(path, &it)).context("Error logging in")?;
     file.write_all(token["SecretID"].as_str().unwrap_or_default().as_bytes()).map_err(failed)?;

@@ -509,8 +509,12 @@ static COMMANDS: [Command; 36] = [
 ];
 
 fn all() -> impl Iterator<Item = &'static Command> {
-    let mut all: Vec<_> =
-        acl::COMMANDS.iter().chain(&logins::COMMANDS).chain(&COMMANDS).chain(&operations::COMMANDS).collect();
+    let mut all: Vec<_> = acl::COMMANDS
+        .iter()
+        .chain(&logins::COMMANDS)
+        .chain(&COMMANDS)
+        .chain(&operations::COMMANDS)
+        .collect();
     // The subcommands of a group keep their order.
     all.order_by_key(|command| command.name.split(' ').next());
     all.into_iter()

@@ -83,7 +83,9 @@ pub(crate) enum TlsConflict {
         "{key} cannot be {value:?}: it must list a suite with ECDHE and AES-GCM or ChaCha20, since no other is offered"
     )]
     Ciphers { key: &'static str, value: String },
-    #[error("{key} cannot be {value:?}: name at least one of X25519, P256 and P384; there is no post-quantum key exchange")]
+    #[error(
+        "{key} cannot be {value:?}: name at least one of X25519, P256 and P384; there is no post-quantum key exchange"
+    )]
     Curves { key: &'static str, value: String },
     #[error("{key} cannot be \"{value}\": use tls12 or tls13")]
     Version { key: &'static str, value: String },

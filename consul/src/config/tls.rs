@@ -60,7 +60,8 @@ impl PortTls {
             let found = names(key).into_iter().filter_map(|name| raw.texts.get_key_value(&*name));
             found.map(|(name, value)| (*name, value.clone())).find(|it| !it.1.is_empty())
         };
-        let text = |key: &'static str| of_blocks(key).unwrap_or_else(|| (key, raw.text(key).to_owned()));
+        let text =
+            |key: &'static str| of_blocks(key).unwrap_or_else(|| (key, raw.text(key).to_owned()));
         let flat = |key: &'static str| raw.is(key).then_some(key);
         let switch = |key: &'static str| {
             let found = names(key).into_iter().find_map(|name| raw.switches.get_key_value(&*name));

@@ -236,13 +236,25 @@ async fn linger(mut stream: impl AsyncRead + Unpin) {
 }
 
 /// Serves an HTTPS connection.
-async fn serve_tls((agent, server): (&Arc<Agent>, &Server), stream: Box<dyn Stream>, caller: Caller, holds: &Holds) {
+async fn serve_tls(
+    (agent, server): (&Arc<Agent>, &Server),
+    stream: Box<dyn Stream>,
+    caller: Caller,
+    holds: &Holds,
+) {
     let settings = agent.tls.settings();
     if let Some(stream) = tls_handshake(agent, &settings, stream, caller.ip).await {
         let peer = Peer::https_client(stream.get_ref().1);
         if stream.get_ref().1.alpn_protocol() == Some(b"h2") {
             let rejected = agent.tls.rejects(&settings, &peer);
-            return Box::pin(http2::serve((agent, server), Box::new(stream), caller, holds, rejected)).await;
+            return Box::pin(http2::serve(
+                (agent, server),
+                Box::new(stream),
+                caller,
+                holds,
+                rejected,
+            ))
+            .await;
         }
         let rejected = async {
             agent.tls.rejects(&settings, &peer).await;

@@ -266,7 +266,13 @@ async fn answer(
     answer_head(agent, (&head.method, target, &text), body, caller, holds).await
 }
 
-async fn answer_head(agent: &Arc<Agent>, head: Head<'_>, body: Incoming, caller: Caller, holds: &Holds) -> Answer {
+async fn answer_head(
+    agent: &Arc<Agent>,
+    head: Head<'_>,
+    body: Incoming,
+    caller: Caller,
+    holds: &Holds,
+) -> Answer {
     holds.activity.note_progress();
     let mut answer = finish(respond(agent, head, Some(body), caller, holds).await, &agent.config);
     match answer.body_mut() {

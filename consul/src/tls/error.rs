@@ -25,7 +25,9 @@ pub(crate) enum TlsError {
     Verifier(#[from] VerifierBuilderError),
     #[error("this system has no trusted CAs: install ca-certificates, or configure a CA file")]
     NoSystemCa,
-    #[error("the CA must be a certificate in PEM, from its BEGIN line to its END line, and not the name of a file")]
+    #[error(
+        "the CA must be a certificate in PEM, from its BEGIN line to its END line, and not the name of a file"
+    )]
     NoCaInText,
     #[error("{0:?} is not a valid TLS server name: use a DNS name or an IP address")]
     HostName(String),

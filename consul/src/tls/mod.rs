@@ -51,7 +51,8 @@ fn provider_with(suites: &str, curves: &str) -> CryptoProvider {
     let mut provider = provider();
     if !curves.is_empty() {
         let groups = crate::config::offered_curves(curves);
-        let offered = groups.filter_map(|it| provider.kx_groups.iter().find(|own| own.name() == it));
+        let offered =
+            groups.filter_map(|it| provider.kx_groups.iter().find(|own| own.name() == it));
         provider.kx_groups = offered.copied().collect();
     }
     provider.cipher_suites.retain(|suite| {

@@ -112,8 +112,10 @@ impl ClientPolicy {
     }
 
     fn serve(&self, own: CertifiedKey) -> Result<Arc<ServerConfig>, Error> {
-        let builder =
-            ServerConfig::builder_with_provider(Arc::new(provider_with(&self.cipher_suites, &self.curves)));
+        let builder = ServerConfig::builder_with_provider(Arc::new(provider_with(
+            &self.cipher_suites,
+            &self.curves,
+        )));
         let builder = builder.with_protocol_versions(&versions(self.tls13_only))?;
         let builder = match &self.verifier {
             Some(verifier) => builder.with_client_cert_verifier(Arc::clone(verifier)),
@@ -125,7 +127,8 @@ impl ClientPolicy {
     fn serve_https(&self, own: CertifiedKey) -> Result<Arc<ServerConfig>, Error> {
         let mut config = self.serve(own)?;
         // A client that offers protocols, and none of these, fails its handshake.
-        Arc::make_mut(&mut config).alpn_protocols = ["h2", "http/1.1", "http/1.0"].map(Vec::from).into();
+        Arc::make_mut(&mut config).alpn_protocols =
+            ["h2", "http/1.1", "http/1.0"].map(Vec::from).into();
         Ok(config)
     }
 
@@ -185,8 +188,12 @@ impl Settings {
         let servers = authorities.filter(|_| dials_with_tls);
         let servers = servers.map(|known| Arc::new(ServerVerifier::new(known, server.clone())));
         let outgoing = servers.clone().map(|check| {
-            let mut config =
-                client_config(&versions(rpc.tls13_only()), provider_with(&rpc.cipher_suites.1, &rpc.curves.1), check, own)?;
+            let mut config = client_config(
+                &versions(rpc.tls13_only()),
+                provider_with(&rpc.cipher_suites.1, &rpc.curves.1),
+                check,
+                own,
+            )?;
             // Connections are long-lived, and each must present its certificates, so resumption is off.
             config.resumption = Resumption::disabled();
             Ok::<_, Error>(Arc::new(config))

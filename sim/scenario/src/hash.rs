@@ -129,6 +129,9 @@ fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -
         if servers.views != super::servers::ViewPlan::default() {
             writeln!(out, "{:?}", servers.views)?;
         }
+        if !servers.logins.is_empty() {
+            writeln!(out, "logins {:?}", servers.logins)?;
+        }
         if !servers.api.is_empty() {
             writeln!(out, "{:?}", servers.api)?;
         }

@@ -103,6 +103,9 @@ pub struct Servers {
     pub cached: Vec<usize>,
     #[doc(hidden)]
     pub views: ViewPlan,
+    /// The positions in `tokens` of the groups with `logins`.
+    #[doc(hidden)]
+    pub logins: Vec<usize>,
     /// Bounds on what servers send, in the order of the file.
     #[doc(hidden)]
     pub traffic_bounds: Vec<TrafficBound>,

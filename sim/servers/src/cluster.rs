@@ -14,6 +14,7 @@ mod egress;
 pub(super) mod gateway;
 mod holders;
 mod host;
+mod issuer;
 mod ledger;
 mod lifecycle;
 mod link;

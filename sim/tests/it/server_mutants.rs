@@ -157,3 +157,21 @@ fn a_token_that_outlives_its_revocation_is_found() {
         assert_finds_revoked_tokens(include_str!("../../../scenarios/revoked-tokens.toml"), 3, 1);
     }
 }
+
+#[test]
+fn a_forged_login_and_a_token_that_outlives_its_logout_are_found() {
+    let text = "title = 't'
+        nodes = 3
+        servers = 1
+        duration = '20s'
+        work = [{ at = '0s', tokens = 'app', from = 'host2..host3', clients = 2, logins = true }]";
+    for (name, checker) in [("takes_forged_jwt", "rights"), ("logout_keeps_token", "revocation")] {
+        let planted =
+            text.replace("servers = 1", &format!("servers = {{ count = 1, mutant = '{name}' }}"));
+        assert!(
+            run_text(&planted, 1, checker).expect("a valid scenario").failure(checker).is_some(),
+            "{name}"
+        );
+        assert_eq!(run_text(text, 1, checker).expect("a valid scenario").failures, []);
+    }
+}

@@ -8,6 +8,7 @@ mod idle;
 mod loss;
 mod restart;
 mod rpc;
+mod secure;
 mod servers;
 mod spread;
 mod start;
@@ -49,12 +50,14 @@ pub(crate) enum Section {
     Servers,
     /// Many blocking queries on one large service, at a server and through client agents
     Fanout,
+    /// Three servers and a client with TLS and ACLs: writes, reads and watches over HTTP/2, through the client
+    Secure,
 }
 
 impl Section {
     /// Whether it is for programs that keep a catalog; the others are for those that do not.
     pub(crate) fn needs_catalog(self) -> bool {
-        matches!(self, Self::Catalog | Self::Servers | Self::Fanout)
+        matches!(self, Self::Catalog | Self::Servers | Self::Fanout | Self::Secure)
     }
 
     /// Name on the command line.
@@ -76,6 +79,7 @@ impl Section {
             Self::Catalog => catalog::measure,
             Self::Servers => servers::measure,
             Self::Fanout => fanout::measure,
+            Self::Secure => secure::measure,
         };
         measure(bench, values)
     }

@@ -6,7 +6,9 @@ use crate::acl::Authorizer;
 use crate::agent::task::{Task, Wait};
 use crate::agent::{Agent, Output};
 use crate::api::{self, AclRead, Consistency, Operation, Query};
+use crate::entry::AclChange;
 use crate::login::{Context, Decision, LoginWrite, Report};
+use crate::mutant::Mutant;
 use crate::rpc::{RpcRequest, RpcResponse};
 
 /// Takes the next step of a request on the leader.
@@ -25,6 +27,8 @@ pub(super) fn write(agent: &mut Agent, task: Box<Task>, write: &LoginWrite, call
     match agent.acl.logins.decide(write, &context) {
         // A logout needs no right, so nothing is left to judge when its entry is applied.
         Ok(Decision::Propose(change)) if matches!(write, LoginWrite::Logout) => {
+            let is_lost = agent.settings.mutant.is(Mutant::LogoutKeepsToken);
+            let change = if is_lost { AclChange::Replace(Vec::new(), Vec::new()) } else { change };
             agent.propose_acl(task, change, Authorizer::open());
         }
         Ok(Decision::Propose(change)) => agent.propose_acl(task, change, caller),
@@ -39,7 +43,10 @@ pub(super) fn write(agent: &mut Agent, task: Box<Task>, write: &LoginWrite, call
 }
 
 /// Continues the requests that have waited for a job of the driver.
-pub(in crate::agent) fn continue_logins(agent: &mut Agent, report: Report) {
+pub(in crate::agent) fn continue_logins(agent: &mut Agent, mut report: Report) {
+    if let Report::Verified(_, is_valid) = &mut report {
+        *is_valid |= agent.settings.mutant.is(Mutant::TakesForgedJwt);
+    }
     for id in agent.acl.logins.on_report(report) {
         if agent.tasks.get(id).is_some_and(|task| matches!(task.wait, Wait::Retry)) {
             agent.on_task_timeout(id);
@@ -58,6 +65,9 @@ pub(super) fn own_token_at_leader(agent: &Agent, task: &Task) -> Option<Arc<RpcR
         && agent.view.store.acls().token_by_secret(task.token()).is_none();
     is_missing.then(|| {
         let read = api::Read { consistency: Consistency::Leader, max_stale: None, ..read.clone() };
-        Arc::new(RpcRequest::Api(api::Request { operation: Operation::Read(read), ..request.clone() }))
+        Arc::new(RpcRequest::Api(api::Request {
+            operation: Operation::Read(read),
+            ..request.clone()
+        }))
     })
 }

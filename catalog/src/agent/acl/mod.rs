@@ -94,7 +94,8 @@ impl Agent {
     /// The caller of a request that has come to this agent without a token.
     pub(super) fn default_credential(&self, request: &RpcRequest) -> Credential {
         // A caller without a token must not log out the token that all such callers share.
-        if matches!(request, RpcRequest::Api(it) if matches!(it.login(), Some(LoginWrite::Logout))) {
+        if matches!(request, RpcRequest::Api(it) if matches!(it.login(), Some(LoginWrite::Logout)))
+        {
             return Credential::default();
         }
         self.credential(if matches!(request, RpcRequest::Dns(_)) {

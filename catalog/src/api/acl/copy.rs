@@ -37,7 +37,9 @@ impl AclCopy {
                     entry::encode(&acls.policies.get(id).map(|row| &row.object), &mut bytes)
                 }
                 Kind::Role => entry::encode(&acls.roles.get(id).map(|row| &row.object), &mut bytes),
-                Kind::Token => entry::encode(&acls.token(id).map(|row| row.object.replica()), &mut bytes),
+                Kind::Token => {
+                    entry::encode(&acls.token(id).map(|row| row.object.replica()), &mut bytes)
+                }
             }
             digest.update(&bytes);
         }

@@ -83,7 +83,8 @@ impl<'a> RuleShape<'a> {
             selector: &rule.selector,
             bind_type: &rule.bind_type,
             bind_name: &rule.bind_name,
-            bind_vars: (!rule.bind_variable.is_empty()).then(|| json!({"Name": rule.bind_variable})),
+            bind_vars: (!rule.bind_variable.is_empty())
+                .then(|| json!({"Name": rule.bind_variable})),
             create_index: row.create_index,
             modify_index: row.modify_index,
         }

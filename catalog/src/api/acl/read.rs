@@ -185,7 +185,8 @@ fn copy(store: &Store, since: u64, with_tokens: bool, with_templates: bool) -> B
     }
     for row in acls.all_tokens().filter(|row| with_tokens && !row.object.is_local) {
         copy.all.push((Kind::Token, row.object.accessor));
-        copy.changed.extend((row.modify_index > since).then(|| Object::Token(row.object.replica())));
+        copy.changed
+            .extend((row.modify_index > since).then(|| Object::Token(row.object.replica())));
     }
     copy.omitted = (since > 0).then(|| copy.digest_of_omitted(acls));
     let mut bytes = Vec::new();

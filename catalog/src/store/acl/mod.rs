@@ -16,8 +16,8 @@ use uuid::Uuid;
 use super::Store;
 use super::weight::Table;
 use crate::acl::{
-    ANONYMOUS, ANONYMOUS_SECRET, AuthMethod, BindingRule, DefaultPolicy, Grants, Identity, Kind, Object, Policy, Role,
-    Secret, Subject, Token,
+    ANONYMOUS, ANONYMOUS_SECRET, AuthMethod, BindingRule, DefaultPolicy, Grants, Identity, Kind,
+    Object, Policy, Role, Secret, Subject, Token,
 };
 pub(crate) use visible::Scope;
 

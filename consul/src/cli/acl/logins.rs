@@ -48,13 +48,19 @@ fn fill(call: &Call, kind: Kind, object: &mut Value, fixed: &str) -> Result<(), 
 }
 
 fn require(call: &Call, flags: &[&'static str]) -> Result<(), AclError> {
-    flags.iter().find(|flag| call.text(flag).is_empty()).map_or(Ok(()), |flag| Err(AclError::Missing(flag)))
+    flags
+        .iter()
+        .find(|flag| call.text(flag).is_empty())
+        .map_or(Ok(()), |flag| Err(AclError::Missing(flag)))
 }
 
 pub(in crate::cli) fn create(call: &Call, kind: Kind) -> CommandResult {
     let (printer, mut object) = (Printer::new(call, call.is("meta"))?, json!({}));
     let is_method = kind == Kind::AuthMethod;
-    require(call, if is_method { &["type", "name", "config"] } else { &["method", "bind-type", "bind-name"] })?;
+    require(
+        call,
+        if is_method { &["type", "name", "config"] } else { &["method", "bind-type", "bind-name"] },
+    )?;
     fill(call, kind, &mut object, "")?;
     printer.one(kind, &kind.request(call, ("create new", "PUT"), "", Some(&object))?);
     Ok(0)
@@ -62,7 +68,8 @@ pub(in crate::cli) fn create(call: &Call, kind: Kind) -> CommandResult {
 
 pub(in crate::cli) fn update(call: &Call, kind: Kind) -> CommandResult {
     let (printer, mut object) = (Printer::new(call, call.is("meta"))?, kind.find(call)?);
-    let (rest, is_method) = (format!("/{}", plain(&object[kind.id_field()])), kind == Kind::AuthMethod);
+    let (rest, is_method) =
+        (format!("/{}", plain(&object[kind.id_field()])), kind == Kind::AuthMethod);
     if call.is("no-merge") {
         require(call, if is_method { &["config"] } else { &["bind-type", "bind-name"] })?;
         object = json!({});
@@ -92,7 +99,10 @@ pub(in crate::cli) fn list_rules(call: &Call) -> CommandResult {
     let (printer, kind) = (Printer::new(call, call.is("meta"))?, Kind::BindingRule);
     let of = [("authmethod", call.text("method"))];
     let rules = call.api.get::<Vec<Value>>("/v1/acl/binding-rules", &of);
-    printer.many(kind, &rules.map_err(|error| AclError::Request { action: "list every", kind, error })?);
+    printer.many(
+        kind,
+        &rules.map_err(|error| AclError::Request { action: "list every", kind, error })?,
+    );
     Ok(0)
 }
 
@@ -100,14 +110,20 @@ pub(in crate::cli) fn list_rules(call: &Call) -> CommandResult {
 pub(super) fn lines(kind: Kind, object: &Value, is_listed: bool, has_meta: bool) -> Vec<String> {
     let fields: &[&str] = match kind {
         Kind::AuthMethod if is_listed => &["Type", "DisplayName", "Description"],
-        Kind::AuthMethod => &["Name", "Type", "DisplayName", "Description", "MaxTokenTTL", "TokenLocality"],
+        Kind::AuthMethod => {
+            &["Name", "Type", "DisplayName", "Description", "MaxTokenTTL", "TokenLocality"]
+        }
         Kind::BindingRule | Kind::Token | Kind::Policy | Kind::Role => {
-            &["ID", "AuthMethod", "Description", "BindType", "BindName", "Selector"][usize::from(is_listed)..]
+            &["ID", "AuthMethod", "Description", "BindType", "BindName", "Selector"]
+                [usize::from(is_listed)..]
         }
     };
-    let shown = fields.iter().filter(|field| **field == "Description" || object.get(field).is_some());
+    let shown =
+        fields.iter().filter(|field| **field == "Description" || object.get(field).is_some());
     let mut rows: Vec<_> = shown.map(|field| (*field, plain(&object[field]))).collect();
-    rows.extend(object["BindVars"].get("Name").map(|it| ("BindVars", format!("Name={}", plain(it)))));
+    rows.extend(
+        object["BindVars"].get("Name").map(|it| ("BindVars", format!("Name={}", plain(it)))),
+    );
     if has_meta {
         rows.push(("Create Index", plain(&object["CreateIndex"])));
         rows.push(("Modify Index", plain(&object["ModifyIndex"])));
@@ -115,7 +131,9 @@ pub(super) fn lines(kind: Kind, object: &Value, is_listed: bool, has_meta: bool)
     let width = if kind == Kind::AuthMethod && !is_listed { 15 } else { 14 };
     let indent = if is_listed { "   " } else { "" };
     let title = is_listed.then(|| format!("{}:", plain(&object[kind.id_field()])));
-    let rows = rows.into_iter().map(|(label, value)| format!("{indent}{:<width$}{value}", format!("{label}:")));
+    let rows = rows
+        .into_iter()
+        .map(|(label, value)| format!("{indent}{:<width$}{value}", format!("{label}:")));
     let config = object.get("Config").filter(|_| !is_listed).map(|it| format!("Config:\n{it:#}"));
     title.into_iter().chain(rows).chain(config).collect()
 }

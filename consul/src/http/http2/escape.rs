@@ -102,7 +102,11 @@ impl Field {
         let mut escaped = Vec::new();
         for &byte in &self.value {
             // Writing to memory cannot fail.
-            let _ = if is_escaped(byte) { write!(escaped, "%{byte:02X}") } else { escaped.write_all(&[byte]) };
+            let _ = if is_escaped(byte) {
+                write!(escaped, "%{byte:02X}")
+            } else {
+                escaped.write_all(&[byte])
+            };
         }
         write_string(out, &escaped);
     }
@@ -154,7 +158,8 @@ impl Table {
                     self.fields.push_front(field);
                 }
                 0x20.. => {
-                    self.capacity = read_integer(&mut block, 5).filter(|it| *it <= TABLE_BYTES_MAX)?;
+                    self.capacity =
+                        read_integer(&mut block, 5).filter(|it| *it <= TABLE_BYTES_MAX)?;
                 }
                 _ => self.read_literal(&mut block, 4)?.write(&mut out),
             }
@@ -272,7 +277,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Escaped<S> {
         let invalid = || io::Error::other("the headers of a request are invalid or too large");
         loop {
             // One byte can stand for a header of 4 KiB, so only a little is expanded ahead.
-            while output.len() < FRAME_BYTES_MAX && rewriter.step(input, output).ok_or_else(invalid)? {}
+            while output.len() < FRAME_BYTES_MAX
+                && rewriter.step(input, output).ok_or_else(invalid)?
+            {}
             if !output.is_empty() {
                 let length = output.len().min(buffer.remaining());
                 buffer.put_slice(&output[..length]);
@@ -328,7 +335,8 @@ mod tests {
     use super::*;
 
     fn rewrite(frames: &[u8]) -> Option<BytesMut> {
-        let (mut rewriter, mut output) = (Rewriter { passing: 0, ..Rewriter::new() }, BytesMut::new());
+        let (mut rewriter, mut output) =
+            (Rewriter { passing: 0, ..Rewriter::new() }, BytesMut::new());
         let mut input = BytesMut::from(frames);
         while rewriter.step(&mut input, &mut output)? {}
         Some(output)
@@ -347,7 +355,10 @@ mod tests {
             frame(CONTINUATION, END_HEADERS, b"\x03/?\""),
             frame(HEADERS, END_HEADERS | PRIORITY, b"12345\x82\xbe"),
         ];
-        assert_eq!(rewrite(&frames.concat()).as_deref(), Some(&[&*expected, &expected].concat()[..]));
+        assert_eq!(
+            rewrite(&frames.concat()).as_deref(),
+            Some(&[&*expected, &expected].concat()[..])
+        );
     }
 
     #[test]
@@ -366,12 +377,16 @@ mod tests {
         let (near, far) = tokio::io::duplex(100);
         let (client, server) =
             tokio::join!(h2::client::handshake(near), h2::server::handshake(Escaped::new(far)));
-        let ((mut client, connection), mut server) = (client.expect("client"), server.expect("server"));
+        let ((mut client, connection), mut server) =
+            (client.expect("client"), server.expect("server"));
         tokio::spawn(connection);
         for round in 0..200 {
-            let mut request = Request::get(format!("https://a/{}", "p".repeat(round * 199 % 20_000)));
+            let mut request =
+                Request::get(format!("https://a/{}", "p".repeat(round * 199 % 20_000)));
             for (at, name) in STATIC_NAMES[14..].iter().chain(&["x-a"]).enumerate() {
-                if at % 5 == round % 5 && !["content-length", "transfer-encoding", "host"].contains(name) {
+                if at % 5 == round % 5
+                    && !["content-length", "transfer-encoding", "host"].contains(name)
+                {
                     request = request.header(*name, "v".repeat(round % 7 * 20));
                 }
             }

@@ -104,7 +104,8 @@ impl Connection {
             () = self.ending.wait() => {}
         }
         self.ending.set();
-        if timeout(LAST_REQUEST_TIMEOUT, poll_fn(|cx| self.streams.poll_released(cx))).await.is_ok() {
+        if timeout(LAST_REQUEST_TIMEOUT, poll_fn(|cx| self.streams.poll_released(cx))).await.is_ok()
+        {
             // The last bytes may still be in a buffer, and the caller may not confirm the end.
             sleep(LINGER).await;
         }

@@ -42,8 +42,10 @@ impl Shares {
     /// # Errors
     /// The limit that it would exceed.
     pub(super) fn take(self: &Arc<Self>, ip: IpAddr, bytes: u64) -> Result<Share, Full> {
-        let count = usize::try_from(bytes / SHARE_BYTES + 1).unwrap_or(usize::MAX).min(PER_CONNECTION);
-        let exceeds = |taken: usize, limit: usize| taken + count > limit.saturating_mul(PER_CONNECTION);
+        let count =
+            usize::try_from(bytes / SHARE_BYTES + 1).unwrap_or(usize::MAX).min(PER_CONNECTION);
+        let exceeds =
+            |taken: usize, limit: usize| taken + count > limit.saturating_mul(PER_CONNECTION);
         let mut taken = self.lock();
         if exceeds(taken.by_client.get(&ip).copied().unwrap_or(0), self.per_client) {
             return Err(Full::Client(self.per_client));

@@ -100,7 +100,8 @@ impl Head {
         let target = uri.path_and_query().map_or("/", |it| it.as_str());
         // `:authority` takes the place of `Host`, with which `Origin` is compared.
         let host = uri.authority().map(|it| (HOST, it.as_str().into()));
-        let texts = all.iter().filter_map(|(name, it)| Some((name.clone(), it.to_str().ok()?.into())));
+        let texts =
+            all.iter().filter_map(|(name, it)| Some((name.clone(), it.to_str().ok()?.into())));
         let mut headers: Vec<(_, Box<str>)> = Vec::with_capacity(all.len() + 1);
         headers.extend(host.into_iter().chain(texts));
         let sizes = headers.iter().map(|(name, value)| 64 + name.as_str().len() + value.len());
@@ -145,7 +146,12 @@ fn refusal(connection: &Connection, full: &Full) -> Answer {
     finish(Outcome::refusal(Response::text(429, text), false), config)
 }
 
-async fn admit(connection: &Connection, stream: &Arc<Stream>, (head, bytes): (Head, u64), body: Incoming) -> Answer {
+async fn admit(
+    connection: &Connection,
+    stream: &Arc<Stream>,
+    (head, bytes): (Head, u64),
+    body: Incoming,
+) -> Answer {
     let announced = if body.is_end_stream() { Some(0) } else { body.size_hint().exact() };
     let bytes = bytes.saturating_add(announced.unwrap_or(u64::MAX));
     match connection.server.shares.take(connection.caller.ip, bytes) {
@@ -153,13 +159,23 @@ async fn admit(connection: &Connection, stream: &Arc<Stream>, (head, bytes): (He
         Err(full) => return refusal(connection, &full),
     }
     let write = (head.method != Method::GET).then_some((connection, &**stream));
-    let (agent, caller, stream) = (Arc::clone(&connection.agent), connection.caller, Arc::clone(stream));
+    let (agent, caller, stream) =
+        (Arc::clone(&connection.agent), connection.caller, Arc::clone(stream));
     let future = Box::pin(async move {
         let header = |name: &str| head.header(name);
-        crate::http::answer_head(&agent, (&head.method, &head.target, &header), body, caller, &stream.holds).await
+        crate::http::answer_head(
+            &agent,
+            (&head.method, &head.target, &header),
+            body,
+            caller,
+            &stream.holds,
+        )
+        .await
     });
     let mut running = Running { future: Some(future), write };
-    let answer = poll_fn(|cx| running.future.as_mut().map_or(Poll::Pending, |it| it.as_mut().poll(cx))).await;
+    let answer =
+        poll_fn(|cx| running.future.as_mut().map_or(Poll::Pending, |it| it.as_mut().poll(cx)))
+            .await;
     running.future = None;
     answer
 }
@@ -182,7 +198,8 @@ pub(super) fn answer(
             Either::Right(streamed) => Body::Streamed(streamed),
             Either::Left(mut whole) => {
                 let frame = futures_util::FutureExt::now_or_never(whole.frame()).flatten();
-                let mut bytes: Bytes = frame.and_then(|it| it.ok()?.into_data().ok()).unwrap_or_default();
+                let mut bytes: Bytes =
+                    frame.and_then(|it| it.ok()?.into_data().ok()).unwrap_or_default();
                 if is_head {
                     head.headers.insert(CONTENT_LENGTH, std::mem::take(&mut bytes).len().into());
                 }

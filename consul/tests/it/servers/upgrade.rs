@@ -115,7 +115,6 @@ fn a_rolling_upgrade_may_skip_a_release() {
 
 fn upgrade_under_writes(release: &str) {
     let Some((mut cluster, _)) = old_cluster(release, |_| {}) else { return };
-    let has_same_level = ask(&cluster.agents[0], "/v1/agent/version").text().contains("0.1.5");
     let (is_over, acknowledged) = (&AtomicBool::new(false), &Mutex::default());
     let ips: Vec<Ipv4Addr> = cluster.agents.iter().map(|agent| agent.ip).collect();
     scope(|scope| {
@@ -130,7 +129,7 @@ fn upgrade_under_writes(release: &str) {
                 make_leader(&cluster, *leader);
                 all_serve(&cluster, &format!("{at}-{leader}"));
                 if *leader == at {
-                    check_states(&cluster.agents[at], if has_same_level { 3 } else { at + 1 });
+                    check_states(&cluster.agents[at], at + 1);
                 }
             }
         }

@@ -204,6 +204,22 @@ fn format_8_opens_completely() {
 }
 
 #[test]
+fn format_9_opens_completely() {
+    assert_opens_with_acls("format-9", |agent| {
+        assert_eq!(agent.get("/v1/acl/auth-methods").as_array().map(Vec::len), Some(2));
+        assert_eq!(agent.get("/v1/acl/binding-rules").as_array().map(Vec::len), Some(4));
+        for name in ["in-snapshot", "in-wal"] {
+            let method = agent.get(&format!("/v1/acl/auth-method/{name}"));
+            assert_eq!(method["Config"]["BoundAudiences"], "consul.io");
+            let tokens = agent.get(&format!("/v1/acl/tokens?authmethod={name}"));
+            assert_eq!(tokens.as_array().map(Vec::len), Some(1), "the other has logged out");
+            assert_eq!(tokens[0]["ServiceIdentities"][0]["ServiceName"], "web");
+            assert_eq!(tokens[0]["TemplatedPolicies"][0]["TemplateName"], "builtin/node");
+        }
+    });
+}
+
+#[test]
 fn release_e240127_opens_completely() {
     assert_opens_with_acls("release-e240127", |agent| {
         assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "e240127");

@@ -12,6 +12,7 @@ mod dns;
 mod events;
 mod formats;
 mod http;
+mod http2;
 mod idle;
 mod input;
 mod join;

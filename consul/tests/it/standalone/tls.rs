@@ -73,7 +73,7 @@ fn a_reload_with_a_broken_certificate_changes_nothing() {
 }
 
 /// Starts an agent that also serves HTTPS.
-fn by_https(ours: &Authority, more: &Value) -> Agent {
+pub(super) fn by_https(ours: &Authority, more: &Value) -> Agent {
     let mut agent = Agent::new(more, true);
     agent.config["ports"]["https"] = json!(8501);
     ours.certify(&mut agent, SERVER);

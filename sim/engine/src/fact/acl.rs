@@ -31,6 +31,8 @@ pub enum AclEvent {
         revision: u32,
     },
     Used(Use),
+    /// A login has been granted or refused.
+    LoggedIn(Login),
     /// A write has succeeded whose token was gone before its place in the log.
     WroteAfterDeletion {
         token: u32,
@@ -80,6 +82,9 @@ pub enum Kind {
     Rows,
     Session,
     Query,
+    /// An auth method, whose revision N takes the JWTs that are issued for that revision.
+    Method,
+    BindingRule,
 }
 
 /// What never changes of an object.
@@ -154,6 +159,27 @@ impl fmt::Display for Rule {
             (true, _) => write!(f, "{resource}_prefix \"{name}\" {{ policy = \"{level}\" }}"),
         }
     }
+}
+
+/// Why no auth method may take a JWT.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Flaw {
+    Forged,
+    Expired,
+    /// No binding rule selects it.
+    Unbound,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Login {
+    /// The numbers of the auth method and of its only binding rule.
+    pub method: u32,
+    pub rule: u32,
+    /// The revision of the method that the JWT is issued for.
+    pub revision: u32,
+    pub flaw: Option<Flaw>,
+    pub began: Nanos,
+    pub is_granted: bool,
 }
 
 /// What a request is judged by.

@@ -133,6 +133,7 @@ fn plain(count: u32) -> Servers {
         unfiled: Default::default(),
         cached: Vec::new(),
         views: super::ViewPlan::default(),
+        logins: Vec::new(),
         traffic_bounds: Vec::new(),
         api: Vec::new(),
         actions: Vec::new(),
@@ -237,6 +238,7 @@ fn mutant(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<(Mutant, &'s
         .iter()
         .chain(Mutant::WAN)
         .chain(Mutant::ACL)
+        .chain(Mutant::LOGINS)
         .chain(Mutant::SERVERS)
         .map(|it| (it.1, *it));
     field.word(&all.collect::<Vec<_>>(), problems)

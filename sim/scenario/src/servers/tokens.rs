@@ -64,6 +64,9 @@ pub(super) fn read(
     if super::views::switch(&mut table, "views", problems) == Some(true) {
         servers.views.token_groups.push(servers.tokens.len());
     }
+    if super::views::switch(&mut table, "logins", problems) == Some(true) {
+        servers.logins.push(servers.tokens.len());
+    }
     table.finish(&[], problems);
     if let Some(name) = name.filter(|name| !clients::is_dns_label(name)) {
         field.refuse(

@@ -1,6 +1,7 @@
 //! The model of ACLs: which revisions of the objects a request may have met, and whether they explain its verdict.
 
 mod history;
+mod logins;
 mod rules;
 
 use uwasa_catalog::acl::DefaultPolicy;

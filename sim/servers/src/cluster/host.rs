@@ -439,6 +439,12 @@ impl Cluster {
             Output::ReadBootstrapReset(id) => {
                 self.give(host, Task::Input(Input::BootstrapReset(id, 0)))
             }
+            Output::Login(job) => {
+                self.give(
+                    host,
+                    Task::Input(Input::Login(super::issuer::run(*job, context.fabric.now))),
+                );
+            }
             Output::Save(name, content) => _ = it.disk.files().replace(name, content.as_bytes()),
             Output::Server(_) | _ => {
                 unreachable!("the agent keeps its server, and has no other output")

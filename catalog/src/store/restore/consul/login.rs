@@ -38,7 +38,8 @@ impl Methods {
         };
         // It is kept all the same, so that it returns to Consul with a backup.
         if let Err(why) = crate::jwt::Config::of(&method) {
-            let what = "logins through ACL auth methods that are not supported, which stay as plain data";
+            let what =
+                "logins through ACL auth methods that are not supported, which stay as plain data";
             inventory.leave_out_named(what, &format!("{}: {why}", method.name));
         }
         self.stored.insert(method.name.to_ascii_lowercase());

@@ -7,8 +7,9 @@ use rmpv::Value;
 
 use super::object::{Cause, Object, decode};
 use super::{
-    AUTH_METHOD, AUTOPILOT, BINDING_RULE, BOOTSTRAP_INDEX, CA_RECORDS, COORDINATES, INDEX, Inventory, KEY, LEGACY_TOKEN,
-    POLICY, QUERY, REGISTRATION, ROLE, SESSION, StateError, TOKEN, acl, login, names, rows,
+    AUTH_METHOD, AUTOPILOT, BINDING_RULE, BOOTSTRAP_INDEX, CA_RECORDS, COORDINATES, INDEX,
+    Inventory, KEY, LEGACY_TOKEN, POLICY, QUERY, REGISTRATION, ROLE, SESSION, StateError, TOKEN,
+    acl, login, names, rows,
 };
 use crate::entry::{QueryOptions, folded};
 use crate::store::acl::AclItem;

@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use super::object::{map, row, text_map};
 use super::{
-    AUTH_METHOD, AUTOPILOT, BINDING_RULE, BOOTSTRAP_INDEX, COORDINATES, INDEX, Inventory, KEY, POLICY, QUERY, REGISTRATION,
-    ROLE, SESSION, TOKEN, acl, login, regexp, values,
+    AUTH_METHOD, AUTOPILOT, BINDING_RULE, BOOTSTRAP_INDEX, COORDINATES, INDEX, Inventory, KEY,
+    POLICY, QUERY, REGISTRATION, ROLE, SESSION, TOKEN, acl, login, regexp, values,
 };
 use crate::entry::{Listeners, check_meta};
 use crate::store::{CheckRow, NodeRow, QueryRow, Row, ServiceRow, Store, template};

@@ -3,6 +3,7 @@
 mod calls;
 mod commands;
 mod lifecycle;
+mod logins;
 mod newer;
 mod tokens;
 mod walk;

@@ -120,3 +120,12 @@ fn the_frames_of_level_8_are_read() {
     }
     assert!(messages(include_bytes!("../../../data/level-8/replies.bin")).len() > 3);
 }
+
+#[test]
+fn the_frames_of_level_9_are_read() {
+    let calls = format!("{:?}", messages(include_bytes!("../../../data/level-9/calls.bin")));
+    for part in ["level: 9", "PutMethod", "CreateRule", "Credentials", "Logout", "DeleteMethod"] {
+        assert!(calls.contains(part), "{part}");
+    }
+    assert!(messages(include_bytes!("../../../data/level-9/replies.bin")).len() > 10);
+}

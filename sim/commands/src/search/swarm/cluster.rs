@@ -46,6 +46,7 @@ pub(super) fn has_mutant(name: &str) -> bool {
         .iter()
         .chain(Mutant::WAN)
         .chain(Mutant::ACL)
+        .chain(Mutant::LOGINS)
         .chain(Mutant::SERVERS)
         .any(|(_, known)| *known == name)
 }
@@ -104,6 +105,7 @@ pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generat
     super::acl::draw(&draws, end, &mut shape.top, &mut draft);
     let end = super::discovery::draw(&draws, end, &mut shape.top, &mut services, &mut draft);
     super::views::draw(&draws, size, end, &mut shape.top, &mut services, &mut draft);
+    super::logins::draw(&draws, &mut draft);
     let mut document = Document(table([
         ("title", Value::String(format!("Swarm with servers, seed {seed}"))),
         ("description", Value::String(description(draft.calm))),

@@ -11,7 +11,7 @@ use super::clients::SERVICE;
 use super::document::{Document, share, span, table, texts, whole};
 use super::draft::name;
 use super::draw::{Dice, Draws, MILLISECOND, SECOND};
-use super::{Bounds, Generated, acl, cluster, in_time};
+use super::{Bounds, Generated, acl, cluster, in_time, logins};
 
 const DATACENTERS: u64 = 6_001;
 const NETWORK: u64 = 6_002;
@@ -71,7 +71,7 @@ pub fn generate_federation(seed: u64, bounds: &Bounds) -> Generated {
         .map(|number| datacenter(number, &mut dice, bounds, &mut labels, &mut duration))
         .collect();
     let mut wan = Document(table([("network", network(&mut draws.of(NETWORK), &mut labels))]));
-    let (acl, cut) = acls(&mut draws.of(ACLS), &mut all, duration, &mut labels);
+    let (acl, cut) = acls(&draws, &mut all, duration, &mut labels);
     let faults =
         cut.map_or_else(|| faults(&mut draws.of(FAULTS), &all, &mut labels), |it| vec![it]);
     wan.set_blocks("fault", faults);
@@ -140,11 +140,12 @@ fn remove_faults(document: &mut Document) {
 
 /// Gives half of the federations token clients. Returns the `[acl]` table, and the cut behind which the primary is rebuilt.
 fn acls(
-    dice: &mut Dice,
+    draws: &Draws,
     all: &mut [Datacenter],
     duration: Nanos,
     labels: &mut Labels,
 ) -> (Option<Table>, Option<Table>) {
+    let (dice, mut of_logins) = (&mut draws.of(ACLS), logins::dice(draws));
     if !dice.percent(50) {
         return (None, None);
     }
@@ -159,7 +160,8 @@ fn acls(
             .get("nodes")
             .and_then(Value::as_integer)
             .and_then(|it| usize::try_from(it).ok());
-        let clients = acl::clients(dice, duration, nodes.unwrap_or(1) - 1);
+        let mut clients = acl::clients(dice, duration, nodes.unwrap_or(1) - 1);
+        logins::add(&mut of_logins, &mut clients, labels);
         document.set_blocks("work", document.blocks("work").cloned().chain([clients]).collect());
     }
     let cut = dice.percent(45).then(|| {

@@ -20,6 +20,7 @@ mod drawn;
 mod faults;
 mod federation;
 mod last;
+mod logins;
 mod procedures;
 mod repeats;
 mod reuse;

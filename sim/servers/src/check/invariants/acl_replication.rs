@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::Finding;
-use uwasa_sim_engine::fact::acl::{AclEvent, Object, Use};
+use uwasa_sim_engine::fact::acl::{AclEvent, Login, Object, Use};
 use uwasa_sim_engine::fact::{ServerFact, WanFact};
 use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, NodeIndex, Servers};
 
@@ -110,7 +110,9 @@ impl WanChecker for Checker {
         self.history.observe(at, fact, replaces, plan);
         let (began, to) = match fact.acl_event() {
             Some(&AclEvent::Used(Use { began, datacenter, .. })) => (began, datacenter),
-            Some(&AclEvent::Listed { began, .. }) => (began, from),
+            Some(&(AclEvent::Listed { began, .. } | AclEvent::LoggedIn(Login { began, .. }))) => {
+                (began, from)
+            }
             _ => return,
         };
         let acls = plan.acls();
@@ -138,6 +140,12 @@ impl WanChecker for Checker {
                     && !case.is_explained(window)
                 {
                     finding.violate(at, || case.describe(&place(), window));
+                }
+            }
+            // In an unstable datacenter, the log in which it was granted may be that of a lost history.
+            Some(AclEvent::LoggedIn(login)) if bound.is_ok() || login.flaw.is_some() => {
+                if let Some(wrong) = self.history.check_login(login, window) {
+                    finding.violate(at, || format!("on {}, {wrong}", place()));
                 }
             }
             Some(AclEvent::Listed { kind, found, .. }) => {

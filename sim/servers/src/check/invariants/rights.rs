@@ -8,7 +8,7 @@ mod tests;
 use uwasa_catalog::agent::DownPolicy;
 use uwasa_sim_base::seconds;
 use uwasa_sim_engine::check::{Finding, Map};
-use uwasa_sim_engine::fact::acl::{AclEvent, Judge, Use, Verdict};
+use uwasa_sim_engine::fact::acl::{AclEvent, Judge, Login, Use, Verdict};
 use uwasa_sim_engine::fact::{Moment, ServerFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
@@ -164,15 +164,24 @@ impl ClusterChecker for Checker {
                     format!("{token} has written a key after its deletion in the log")
                 });
             }
-            Some(AclEvent::Used(Use { began, .. }) | AclEvent::Listed { began, .. })
-                if !truth.is_in_history(*began) =>
-            {
+            Some(
+                AclEvent::Used(Use { began, .. })
+                | AclEvent::Listed { began, .. }
+                | AclEvent::LoggedIn(Login { began, .. }),
+            ) if !truth.is_in_history(*began) => {
                 finding.excuse("a replaced state store", self.laps.take(at));
             }
             Some(AclEvent::Used(used)) if used.datacenter == truth.plan.position() => {
                 self.judge(moment, used, truth, finding);
                 if !matches!(used.judge, Judge::Agent { .. }) {
                     self.lag.note_answer(node, used.began, at, truth);
+                }
+            }
+            Some(AclEvent::LoggedIn(login)) if !self.is_revocation => {
+                let clock = has_right_time(node, at, truth).then_some((login.began, at));
+                let window = Window { floor: self.lag.of_servers(login.began), created: 0, clock };
+                if let Some(wrong) = self.history.check_login(login, window) {
+                    finding.violate(at, || format!("on {}, {wrong}", truth.name(node)));
                 }
             }
             Some(&AclEvent::Listed { kind, began, ref found }) if !self.is_revocation => {

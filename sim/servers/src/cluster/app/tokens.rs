@@ -2,6 +2,7 @@
 
 mod endpoints;
 mod grants;
+mod logins;
 mod owner;
 mod probe;
 
@@ -19,6 +20,7 @@ use super::super::SECOND;
 use super::super::acl::Token;
 use super::{Io, Outcome, Program, Slot, Timer};
 use endpoints::{Class, Endpoint, OF_PRIMARY, OF_SERVERS, OF_VIEWS, PLAIN, WAKE, WATCH};
+use logins::Logins;
 use owner::{Change, Owner};
 use probe::{Handlers, Probe};
 
@@ -48,6 +50,7 @@ enum Step {
     Probe(Probe, Use),
     /// What an agent does before it serves one of its own endpoints.
     Resolve(Use),
+    Login(logins::Step),
 }
 
 pub(super) struct TokenClient {
@@ -56,6 +59,7 @@ pub(super) struct TokenClient {
     /// That of its keys.
     prefix: String,
     owner: Owner,
+    logins: Logins,
     handlers: Option<Handlers>,
     /// The step in each slot, and when it began. The second slot has the blocking query.
     asked: [Option<(Step, Nanos)>; 2],
@@ -75,6 +79,7 @@ impl TokenClient {
             group,
             prefix,
             owner,
+            logins: Logins::default(),
             handlers: None,
             asked: [None, None],
             index: 0,
@@ -202,6 +207,34 @@ impl TokenClient {
         io.send(slot, request, timeout);
     }
 
+    /// Now and then begins a login in the second slot, and a change of what logins need in the main one. Returns whether it has taken that.
+    fn begin_logins(&mut self, io: &mut Io<'_>) -> bool {
+        let (plan, group) = (io.plan, &io.plan.tokens[self.group]);
+        // A secondary datacenter needs token replication for local tokens.
+        if !plan.logins.contains(&self.group)
+            || plan.is_secondary() && !plan.acls().replicates_tokens
+        {
+            return false;
+        }
+        let change = (io.rng.below(5) == 0).then(|| self.logins.manage(group, io)).flatten();
+        let may_log_in = self.asked[Slot::Renewal as usize].is_none()
+            && (change.is_some() || io.rng.below(3) == 0);
+        let login = may_log_in.then(|| self.logins.log_in(group, io)).flatten();
+        let has_change = change.is_some();
+        let login = login.map(|(step, request)| (Slot::Renewal, (step, request, None)));
+        for (slot, (step, request, token)) in
+            login.into_iter().chain(change.map(|it| (Slot::Main, it)))
+        {
+            let mut request = probe::parse(&request, "", io);
+            if let Some(token) = token {
+                request = request.map(|it| with_token(token, it));
+            }
+            self.asked[slot as usize] = Some((Step::Login(step), io.now));
+            io.send(slot, request, group.timeout);
+        }
+        has_change
+    }
+
     fn begin(&mut self, io: &mut Io<'_>) {
         let (plan, own) = (io.plan, io.plan.position());
         if self.is_cut_off && io.rng.below(8) > 0 {
@@ -213,7 +246,12 @@ impl TokenClient {
         if self.raced(io).is_some() {
             return self.probe(Slot::Main, &PLAIN[0], own, io);
         }
-        if self.asked[Slot::Renewal as usize].is_none() && io.rng.below(3) == 0 {
+        if self.begin_logins(io) {
+            return;
+        }
+        // A blocking query would keep logins from the second slot for most of the time.
+        let watches_one_in = if plan.logins.contains(&self.group) { 40 } else { 3 };
+        if self.asked[Slot::Renewal as usize].is_none() && io.rng.below(watches_one_in) == 0 {
             self.probe(Slot::Renewal, self.view_read(io).unwrap_or(WATCH), own, io);
         }
         if std::mem::take(&mut self.must_wake) {
@@ -239,6 +277,12 @@ impl TokenClient {
             _ => (self.view_read(io).map_or(OF_SERVERS, std::slice::from_ref), own),
         };
         self.probe(Slot::Main, &among[io.rng.index(among.len())], datacenter, io);
+    }
+
+    fn give_up(&mut self, slot: Slot) {
+        if let Some((Step::Login(step), _)) = self.asked[slot as usize].take() {
+            self.logins.give_up(&step);
+        }
     }
 
     fn on_resolved(&mut self, used: Use, result: Result<Response, ClusterError>, io: &mut Io<'_>) {
@@ -312,6 +356,7 @@ impl TokenClient {
                     report(used, summary, io);
                 }
             }
+            Step::Login(step) => self.logins.end(step, response, io),
             Step::List(_) | Step::Wake | Step::Resolve(_) => {}
         }
     }
@@ -365,7 +410,8 @@ impl Program for TokenClient {
             Some((Step::Resolve(used), _)) => self.on_resolved(used, result, io),
             Some((step, began)) => {
                 let response = probe::response(result);
-                self.is_cut_off = response.status == 500;
+                // A login with a wrong JWT has that status too.
+                self.is_cut_off = response.status == 500 && !matches!(step, Step::Login(_));
                 if let Some(index) =
                     probe::header(&response, "X-Consul-Index").filter(|_| slot != Slot::Main)
                 {
@@ -382,13 +428,14 @@ impl Program for TokenClient {
 
     /// A request has ended without a response.
     fn observe(&mut self, slot: Slot, _: Outcome, io: &mut Io<'_>) {
-        (self.asked[slot as usize], self.is_cut_off) = (None, true);
+        self.give_up(slot);
+        self.is_cut_off = true;
         if slot == Slot::Main {
             io.pause(io.plan.tokens[self.group].every);
         }
     }
 
     fn interrupt(&mut self, _: bool, _: &mut Io<'_>) {
-        self.asked = [None, None];
+        [Slot::Main, Slot::Renewal].into_iter().for_each(|slot| self.give_up(slot));
     }
 }

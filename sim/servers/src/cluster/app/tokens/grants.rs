@@ -54,6 +54,17 @@ pub(super) fn policy(prefix: &str, io: &mut Io<'_>) -> (Value, Grants) {
     (body, grants)
 }
 
+/// What the service identity `acl-s1` gives.
+pub(super) fn of_service(only_in: Option<usize>) -> Grants {
+    let writes =
+        ["acl-s1", "acl-s1-sidecar-proxy"].map(|it| Rule::new("service", it, Level::Write));
+    let reads = ["service", "node"].map(|it| Rule::new(it, "*", Level::Read));
+    Grants {
+        rules: writes.into_iter().chain(reads).map(|it| (it, only_in)).collect(),
+        links: Vec::new(),
+    }
+}
+
 /// The links of a role or token. `targets` are the field, the number and the id of each object that it can link to.
 pub(super) fn links(
     targets: &[(&str, u32, &str)],
@@ -86,11 +97,7 @@ pub(super) fn links(
             let mut identity = json!({"ServiceName": "acl-s1"});
             let only_in = if is_local { None } else { limit(&mut identity, io) };
             add("ServiceIdentities", identity);
-            let [own, proxy] =
-                ["acl-s1", "acl-s1-sidecar-proxy"].map(|it| Rule::new("service", it, Level::Write));
-            grants
-                .rules
-                .extend([own, proxy, reads("service"), reads("node")].map(|it| (it, only_in)));
+            grants.rules.extend(of_service(only_in).rules);
         }
         3 => {
             let (position, name) = datacenter(io);

@@ -124,6 +124,7 @@ impl Owner {
                     r#"POST query {{"Name":"acl-q{number}","Service":{{"Service":"acl-s1"}}}}"#
                 ));
             }
+            Kind::Method | Kind::BindingRule => unreachable!("`Logins` owns those"),
             Kind::Policy => grants::policy(prefix, io),
             Kind::Role | Kind::Token => {
                 let of = |kind, field| self.all(kind).map(move |(number, id)| (field, number, id));
@@ -178,7 +179,7 @@ impl Owned {
     }
 }
 
-fn new_object(kind: Kind, group: &TokenClients, io: &mut Io<'_>) -> Object {
+pub(super) fn new_object(kind: Kind, group: &TokenClients, io: &mut Io<'_>) -> Object {
     let (plan, position) = (io.plan, io.plan.position());
     io.ledger.tokens.objects += 1;
     let datacenters = plan.federation.as_ref().map_or(1, |it| it.names.len());
@@ -189,7 +190,7 @@ fn new_object(kind: Kind, group: &TokenClients, io: &mut Io<'_>) -> Object {
         Kind::Token => {
             (!plan.is_secondary() || plan.acls().replicates_tokens) && io.rng.below(4) == 0
         }
-        Kind::Rows | Kind::Session | Kind::Query => true,
+        Kind::Rows | Kind::Session | Kind::Query | Kind::Method | Kind::BindingRule => true,
     };
     let expires = kind == Kind::Token && io.now + LIFETIME < group.until && io.rng.below(2) == 0;
     Object { number, kind, local_to: is_local.then_some(position), expires }
@@ -198,7 +199,9 @@ fn new_object(kind: Kind, group: &TokenClients, io: &mut Io<'_>) -> Object {
 /// The numbers and revisions in a list of objects.
 pub(super) fn revisions(list: &[u8]) -> Vec<(u32, u32)> {
     let read = |object: &Value| {
-        let (number, revision) = object["Description"].as_str()?.split_once('.')?;
+        // The description of a login's token ends with its `Meta`.
+        let text = object["Description"].as_str()?.trim_end_matches("\"}").rsplit('"').next()?;
+        let (number, revision) = text.split_once('.')?;
         number.parse().ok().zip(revision.parse().ok())
     };
     let list: Value = serde_json::from_slice(list).unwrap_or_default();
