@@ -184,7 +184,8 @@ impl Fields {
 
     fn expected<T>(&mut self, name: &str, wanted: &str, value: &Value) -> Option<T> {
         let shown = brief(&value.to_string());
-        let why = format!("expected a {wanted}, got a {}", kind(value));
+        let article = if wanted == "object" { "an" } else { "a" };
+        let why = format!("expected {article} {wanted}, got a {}", kind(value));
         self.misplaced(name, &why, &format!(": {shown}"));
         None
     }

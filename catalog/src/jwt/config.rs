@@ -13,6 +13,7 @@ use crate::acl::names::shown;
 /// The defaults of the leeways, in seconds.
 const CLOCK_SKEW: i64 = 60;
 const CLAIM_LEEWAY: i64 = 150;
+const LEEWAYS: [&str; 3] = ["ClockSkewLeeway", "ExpirationLeeway", "NotBeforeLeeway"];
 /// Keys of the type `oidc`. Tools that share one form for both types send them empty.
 const OF_OIDC: [&str; 6] = [
     "oidcclientid",
@@ -119,11 +120,7 @@ impl Entries {
 
     /// Whole seconds. As in Consul, a number counts nanoseconds, 0 means the default, and a negative one means none.
     fn leeway(&mut self, key: &'static str, default: i64) -> Result<i64, InvalidMethod> {
-        let nanos = self.take((key, "a duration such as \"90s\", or nanoseconds"), |value| {
-            let of_text =
-                |it: &str| it.parse().ok().or_else(|| uwasa_core::duration::parse(it).ok());
-            value.as_str().map_or_else(|| crate::fields::whole(value), of_text)
-        })?;
+        let nanos = self.take((key, "a duration such as \"90s\", or nanoseconds"), nanoseconds)?;
         Ok(if nanos == 0 { default } else { nanos.max(0) / 1_000_000_000 })
     }
 
@@ -202,5 +199,21 @@ impl Config {
             expiration_leeway,
             not_before_leeway,
         })
+    }
+}
+
+fn nanoseconds(value: &Value) -> Option<i64> {
+    let of_text = |it: &str| it.parse().ok().or_else(|| uwasa_core::duration::parse(it).ok());
+    value.as_str().map_or_else(|| crate::fields::whole(value), of_text)
+}
+
+/// Consul 1.8.7 refuses every login through a method whose leeway is a text such as `"90s"`.
+pub(crate) fn write_leeways_as_numbers(config: &mut Value) {
+    for (key, value) in config.as_object_mut().into_iter().flatten() {
+        if LEEWAYS.iter().any(|it| it.eq_ignore_ascii_case(key))
+            && let Some(nanos) = nanoseconds(value)
+        {
+            *value = nanos.into();
+        }
     }
 }

@@ -7,7 +7,7 @@ mod error;
 mod keys;
 mod token;
 
-pub(crate) use config::Config;
+pub(crate) use config::{Config, write_leeways_as_numbers};
 pub(crate) use error::{InvalidJwt, InvalidMethod};
 pub use keys::{Algorithm, FetchError, Key, KeySource, Material, Signed, key_set, key_set_url};
 pub(crate) use token::Jwt;

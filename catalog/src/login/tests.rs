@@ -382,3 +382,10 @@ fn a_discovery_document_must_be_the_issuers_own_and_keep_to_https() {
             && url("http://a", "http://a", "unix:///k:/").is_err()
     );
 }
+
+#[test]
+fn a_leeway_goes_to_consul_as_a_number() {
+    let fields = method(&json!({"clockskewleeway": "90s"})).consul_fields();
+    let (_, config) = fields.iter().find(|(name, _)| *name == "Config").expect("a Config");
+    assert_eq!(config["clockskewleeway"].as_u64(), Some(90 * SECOND));
+}

@@ -45,8 +45,9 @@ pub(super) fn login(call: &Call) -> CommandResult {
         return Err(failed(io::ErrorKind::IsADirectory.into()).into());
     }
     let directory = Path::new(sink).parent().filter(|it| !it.as_os_str().is_empty());
-    let mut file =
-        tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new("."))).map_err(failed)?;
+    // The error would name the temporary file.
+    let mut file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new(".")))
+        .map_err(|error| failed(error.kind().into()))?;
     let (path, body) =
         ("/v1/acl/login", json!({"AuthMethod": method, "BearerToken": bearer, "Meta": meta}));
     let response = call.api.request_blocking("POST", path, &[], body.to_string());

@@ -15,6 +15,7 @@ mod monitor;
 mod plain;
 mod stop;
 mod ui;
+mod upload;
 
 use std::io;
 use std::pin::Pin;
@@ -27,6 +28,7 @@ use http_body_util::{BodyExt as _, Either, Full, Limited};
 use hyper::body::{Body, Frame, Incoming};
 use hyper::header::{CONNECTION, HeaderValue};
 use tokio::sync::mpsc;
+use upload::Upload;
 use uwasa_agent::task;
 use uwasa_catalog::acl::Secret;
 use uwasa_catalog::api::{self, Operation};
@@ -142,7 +144,7 @@ pub(crate) fn body_limit(context: &http::RequestContext) -> usize {
 
 async fn whole_body(
     agent: &Agent,
-    body: Option<Incoming>,
+    body: Option<Upload>,
     activity: &Activity,
 ) -> Result<Bytes, Response> {
     let Some(body) = body.filter(|it| !it.is_end_stream()) else { return Ok(Bytes::new()) };
@@ -150,7 +152,7 @@ async fn whole_body(
     Box::pin(read_body(body, limit, activity)).await
 }
 
-async fn read_body(body: Incoming, limit: usize, activity: &Activity) -> Result<Bytes, Response> {
+async fn read_body(body: Upload, limit: usize, activity: &Activity) -> Result<Bytes, Response> {
     let too_large =
         || Response::text(413, format!("the body is cut off, or larger than {limit} bytes"));
     if body.size_hint().lower() > limit as u64 {
@@ -188,7 +190,7 @@ fn restores_in(agent: &Agent, method: &str, target: &str) -> Option<String> {
 async fn restore(
     agent: &Arc<Agent>,
     datacenter: String,
-    mut body: Incoming,
+    mut body: Upload,
     token: &Secret,
     holds: &Holds,
 ) -> Response {
@@ -263,13 +265,14 @@ async fn answer(
     let (head, body) = request.into_parts();
     let text = |name: &str| headers::find(&head.headers, name);
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
-    answer_head(agent, (&head.method, target, &text), body, caller, holds).await
+    answer_head(agent, (&head.method, target, &text), Upload::of_connection(body), caller, holds)
+        .await
 }
 
 async fn answer_head(
     agent: &Arc<Agent>,
     head: Head<'_>,
-    body: Incoming,
+    body: Upload,
     caller: Caller,
     holds: &Holds,
 ) -> Answer {
@@ -288,7 +291,7 @@ async fn answer_head(
 async fn respond(
     agent: &Arc<Agent>,
     (verb, target, text): Head<'_>,
-    mut body: Option<Incoming>,
+    mut body: Option<Upload>,
     caller: Caller,
     holds: &Holds,
 ) -> Outcome {

@@ -105,44 +105,45 @@ fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -
     for work in &scenario.workload {
         writeln!(out, "work {} {:?}", work.at, work.kind)?;
     }
-    if let Some(servers) = servers {
-        let Servers { count, spare, bootstrap_expect, election, sync, snapshot_every, .. } =
-            servers;
-        writeln!(
-            out,
-            "servers {count} {spare} {bootstrap_expect} {election} {sync:?} {snapshot_every}"
-        )?;
-        let Servers { planted, agent, services, keys, clients, lookups, .. } = servers;
-        writeln!(out, "{planted:?} {agent:?} {services:?} {keys:?} {clients:?} {lookups:?}")?;
-        if servers.loads != super::Loads::default() {
-            writeln!(out, "{:?}", servers.loads)?;
-        }
-        let Servers { holders, unfiled, cached, .. } = servers;
-        if holders.values().any(|it| *it > 1) || !unfiled.is_empty() || !cached.is_empty() {
-            writeln!(out, "{holders:?} {unfiled:?} {cached:?}")?;
-        }
-        let Servers { actions, role_faults, new_servers, .. } = servers;
-        writeln!(out, "{actions:?} {role_faults:?} {new_servers:?}")?;
-        if !servers.aimed_faults.is_empty() || servers.autopilot.is_some() {
-            writeln!(out, "{:?} {:?}", servers.aimed_faults, servers.autopilot)?;
-        }
-        if servers.views != super::servers::ViewPlan::default() {
-            writeln!(out, "{:?}", servers.views)?;
-        }
-        if !servers.logins.is_empty() {
-            writeln!(out, "logins {:?}", servers.logins)?;
-        }
-        if !servers.api.is_empty() {
-            writeln!(out, "{:?}", servers.api)?;
-        }
-        if !servers.tokens.is_empty() {
-            writeln!(out, "{:?}", servers.tokens)?;
-        }
-        servers.acl.iter().try_for_each(|acl| writeln!(out, "{acl:?}"))?;
-        if let Some(federation) = &servers.federation {
-            let remote = servers.remote.iter().map(|it| RemoteClients { line: 0, ..it.clone() });
-            writeln!(out, "{federation:?} {:?}", remote.collect::<Vec<_>>())?;
-        }
+    servers.map_or(Ok(()), |servers| write_servers(servers, out))
+}
+
+fn write_servers(servers: &Servers, out: &mut Hasher) -> fmt::Result {
+    let Servers { count, spare, bootstrap_expect, election, sync, snapshot_every, .. } = servers;
+    writeln!(
+        out,
+        "servers {count} {spare} {bootstrap_expect} {election} {sync:?} {snapshot_every}"
+    )?;
+    let Servers { planted, agent, services, keys, clients, lookups, .. } = servers;
+    writeln!(out, "{planted:?} {agent:?} {services:?} {keys:?} {clients:?} {lookups:?}")?;
+    if servers.loads != super::Loads::default() {
+        writeln!(out, "{:?}", servers.loads)?;
+    }
+    let Servers { holders, unfiled, cached, .. } = servers;
+    if holders.values().any(|it| *it > 1) || !unfiled.is_empty() || !cached.is_empty() {
+        writeln!(out, "{holders:?} {unfiled:?} {cached:?}")?;
+    }
+    let Servers { actions, role_faults, new_servers, .. } = servers;
+    writeln!(out, "{actions:?} {role_faults:?} {new_servers:?}")?;
+    if !servers.aimed_faults.is_empty() || servers.autopilot.is_some() {
+        writeln!(out, "{:?} {:?}", servers.aimed_faults, servers.autopilot)?;
+    }
+    if servers.views != super::servers::ViewPlan::default() {
+        writeln!(out, "{:?}", servers.views)?;
+    }
+    if !servers.logins.is_empty() {
+        writeln!(out, "logins {:?}", servers.logins)?;
+    }
+    if !servers.api.is_empty() {
+        writeln!(out, "{:?}", servers.api)?;
+    }
+    if !servers.tokens.is_empty() {
+        writeln!(out, "{:?}", servers.tokens)?;
+    }
+    servers.acl.iter().try_for_each(|acl| writeln!(out, "{acl:?}"))?;
+    if let Some(federation) = &servers.federation {
+        let remote = servers.remote.iter().map(|it| RemoteClients { line: 0, ..it.clone() });
+        writeln!(out, "{federation:?} {:?}", remote.collect::<Vec<_>>())?;
     }
     Ok(())
 }

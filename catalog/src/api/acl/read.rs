@@ -8,8 +8,8 @@ use super::AclCopy;
 use super::shape::{PolicyShape, RoleShape, Secrecy, TokenShape};
 use super::{LoginRead, Resolver, TemplateRead, expanded, read_only};
 use crate::acl::{
-    ANONYMOUS, Access, Authorizer, DefaultPolicy, Denied, Explanation, Kind, Object, Resource,
-    Right, Token,
+    ANONYMOUS, Access, Authorizer, DefaultPolicy, Denied, Explanation, Kind, Object, Policy,
+    Resource, Right, Token,
 };
 use crate::api::{Body, Error, Format};
 use crate::entry;
@@ -116,11 +116,7 @@ impl AclRead {
                 )
             }
             Self::Policy(reference) => {
-                let row = match reference {
-                    Reference::Id(id) => acls.policies.get(*id),
-                    Reference::Name(name) => acls.policies.named(name),
-                };
-                let row = row.or_else(|| read_only::unstored(acls, reference));
+                let row = find_policy(acls, reference);
                 format.json(&PolicyShape::new(row.ok_or(Denied::UnknownToken)?, false))
             }
             Self::Policies => format.json(
@@ -150,6 +146,14 @@ impl AclRead {
             Self::Logins(read) => read.answer(acls, format),
         })
     }
+}
+
+fn find_policy<'a>(acls: &'a Acls, reference: &Reference) -> Option<&'a AclRow<Policy>> {
+    let row = match reference {
+        Reference::Id(id) => acls.policies.get(*id),
+        Reference::Name(name) => acls.policies.named(name),
+    };
+    row.or_else(|| read_only::unstored(acls, reference))
 }
 
 fn explain(

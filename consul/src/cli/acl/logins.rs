@@ -31,8 +31,10 @@ fn fill(call: &Call, kind: Kind, object: &mut Value, fixed: &str) -> Result<(), 
         object[field] = call.text(flag).into();
     }
     if kind == Kind::BindingRule {
-        for (name, value) in call.pairs("bind-vars")? {
-            object["BindVars"] = json!({name: value});
+        if call.has("bind-vars") || object["BindType"] != "templated-policy" {
+            let pairs = call.pairs("bind-vars")?;
+            object["BindVars"] =
+                if pairs.is_empty() { Value::Null } else { pairs.into_iter().collect() };
         }
         return Ok(());
     }

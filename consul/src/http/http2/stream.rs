@@ -20,6 +20,7 @@ use super::shares::{PER_CONNECTION, Share};
 use crate::connections::Full;
 use crate::egress::{Recipient, STALL_CHECK_INTERVAL, STALL_TIME};
 use crate::http::hangup::{Hold, Holds};
+use crate::http::upload::Upload;
 use crate::http::{Answer, Outcome, finish};
 
 tokio::task_local! {
@@ -150,7 +151,7 @@ async fn admit(
     connection: &Connection,
     stream: &Arc<Stream>,
     (head, bytes): (Head, u64),
-    body: Incoming,
+    body: Upload,
 ) -> Answer {
     let announced = if body.is_end_stream() { Some(0) } else { body.size_hint().exact() };
     let bytes = bytes.saturating_add(announced.unwrap_or(u64::MAX));
@@ -185,7 +186,7 @@ pub(super) fn answer(
     connection: Arc<Connection>,
     request: Request<Incoming>,
 ) -> impl Future<Output = Result<hyper::Response<Body>, h2::Error>> + Send + use<> {
-    let (head, body) = (Head::of(&request), request.into_body());
+    let (head, body) = (Head::of(&request), Upload::of_stream(request.into_body()));
     async move {
         if connection.ending.is_set() {
             // The caller may repeat such a request elsewhere.

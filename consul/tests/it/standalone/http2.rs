@@ -125,6 +125,25 @@ fn a_stream_has_the_protections_of_a_connection() {
 }
 
 #[test]
+fn a_refused_upload_is_discarded_instead_of_being_reset_with_its_answer() {
+    let (_agent, client) = start(&json!({}));
+    let request = hyper::Request::put(format!("https://{SERVER}:8501/v1/kv/b"));
+    let request = request.header("origin", "https://elsewhere").body(()).unwrap();
+    let mut sender = client.runtime.block_on(client.sender.clone().ready()).unwrap();
+    let began = std::time::Instant::now();
+    let (response, mut upload) = sender.send_request(request, false).unwrap();
+    assert_eq!(client.finish(response).unwrap().0, 403);
+    // A caller that never ends its upload is reset after all, and a slow machine only makes that later.
+    let reset = std::future::poll_fn(|cx| upload.poll_reset(cx));
+    client
+        .runtime
+        .block_on(async { tokio::time::timeout(DEADLINE, reset).await })
+        .unwrap()
+        .unwrap();
+    assert!(began.elapsed().as_millis() >= 500);
+}
+
+#[test]
 fn watches_count_as_parts_of_a_connection_until_their_streams_are_reset() {
     let (agent, client) = start(&json!({"limits": {"http_max_conns_per_client": 8}}));
     let watches = client.watch(&agent, 8 * 64);

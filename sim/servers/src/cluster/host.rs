@@ -440,15 +440,11 @@ impl Cluster {
                 self.give(host, Task::Input(Input::BootstrapReset(id, 0)))
             }
             Output::Login(job) => {
-                self.give(
-                    host,
-                    Task::Input(Input::Login(super::issuer::run(*job, context.fabric.now))),
-                );
+                let report = super::issuer::run(*job, context.fabric.now);
+                self.give(host, Task::Input(Input::Login(report)));
             }
             Output::Save(name, content) => _ = it.disk.files().replace(name, content.as_bytes()),
-            Output::Server(_) | _ => {
-                unreachable!("the agent keeps its server, and has no other output")
-            }
+            Output::Server(_) | _ => unreachable!("the agent keeps its server, and has no more"),
         }
     }
 

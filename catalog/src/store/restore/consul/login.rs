@@ -38,8 +38,7 @@ impl Methods {
         };
         // It is kept all the same, so that it returns to Consul with a backup.
         if let Err(why) = crate::jwt::Config::of(&method) {
-            let what =
-                "logins through ACL auth methods that are not supported, which stay as plain data";
+            let what = "the logins of unsupported ACL auth methods";
             inventory.leave_out_named(what, &format!("{}: {why}", method.name));
         }
         self.stored.insert(method.name.to_ascii_lowercase());
@@ -71,7 +70,7 @@ impl Methods {
     /// Consul 1.8.7 saves only the first of its auth methods, but the rules of all.
     pub(super) fn note_missing(&self, inventory: &mut Inventory) {
         for name in self.named.difference(&self.stored) {
-            let what = "ACL auth methods that Consul has not put into its backup: create them again, and their rules apply";
+            let what = "ACL auth methods that Consul has not put into its backup: create those of type jwt again, and their rules apply";
             inventory.leave_out_named(what, name);
         }
     }
@@ -81,6 +80,8 @@ impl AuthMethod {
     /// Its fields as Consul has them.
     #[must_use]
     pub fn consul_fields(&self) -> Vec<(&'static str, Value)> {
+        let mut config = serde_json::from_str(&self.config).unwrap_or_default();
+        crate::jwt::write_leeways_as_numbers(&mut config);
         vec![
             ("Name", (*self.name).into()),
             ("Type", (*self.kind).into()),
@@ -88,7 +89,7 @@ impl AuthMethod {
             ("Description", (*self.description).into()),
             ("MaxTokenTTL", self.max_token_ttl.into()),
             ("TokenLocality", (*self.token_locality).into()),
-            ("Config", from_json(&serde_json::from_str(&self.config).unwrap_or_default())),
+            ("Config", from_json(&config)),
         ]
     }
 }
