@@ -14,8 +14,8 @@ use uwasa_catalog::agent::{Input, LinkId, Response};
 use uwasa_catalog::egress::Caller;
 use uwasa_catalog::rpc::{Hello, Message, RpcRequest, RpcResponse, Screen, Screened};
 
-use super::Driver;
 use super::writer::{Outgoing, Writer};
+use super::{Driver, direct};
 use crate::egress::{Paced, Recipient, RenderPool};
 use crate::rpc::frame;
 use crate::stream::Stream;
@@ -110,10 +110,11 @@ impl Driver {
         // A link that the agent has closed already still sends what was queued.
         let recipient = known.unwrap_or_else(|| Recipient::new(self.pool(), Caller::Link(link)));
         let (reader, writer) = tokio::io::split(Paced::new(stream, recipient.clone()));
+        let write = Box::pin(Writer::new(recipient, is_full).run(writer, outgoing));
         tokio::select! {
             biased;
             done = self.read(link, reader, limit, intercept) => done,
-            done = Writer::new(recipient, is_full).run(writer, outgoing) => done,
+            done = direct::share(write) => done,
         }
     }
 

@@ -7,6 +7,7 @@ mod acl;
 mod consul;
 pub(crate) mod counters;
 mod dial;
+mod direct;
 mod link;
 pub(crate) mod local;
 mod raft;

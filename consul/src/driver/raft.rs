@@ -1,10 +1,14 @@
 //! The Raft thread, which runs the sans-IO [`Server`] on batches of inputs, and the threads that write its files.
+//!
+//! Most of the processor time of a single write goes into waking threads. So while no input waits, the WAL's thread reports a sync to
+//! the server itself, and the thread that runs the server sends its messages.
 
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, Weak, mpsc};
 use std::time::{Duration, Instant as Clock};
 use std::{io, thread};
 
@@ -13,9 +17,10 @@ use uwasa_catalog::replica::{AskId, Role};
 use uwasa_catalog::server::{Failed, Input, Output, Server, View};
 use uwasa_catalog::storage::{Job, Lane};
 use uwasa_catalog::store::{Topic, Watched};
+use uwasa_core::time::Instant;
 
-use super::Driver;
 use super::timings::{self, Timed};
+use super::{Driver, direct};
 use crate::telemetry;
 
 /// Most inputs queued for the Raft thread; further requests are refused and Raft messages dropped.
@@ -26,8 +31,8 @@ const BATCH_MAX: usize = 1_024;
 /// The pause between samples of the last contact with the followers.
 const CONTACT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// An input, or the panic of a thread that has run a disk job.
-type Event = Result<Input, Box<dyn Any + Send>>;
+/// An input, or the panic of a thread that has run a disk job. `None` only makes the Raft thread look at the server again.
+type Event = Result<Option<Input>, Box<dyn Any + Send>>;
 
 /// The sending end of the Raft thread's queue.
 #[derive(Clone)]
@@ -55,7 +60,7 @@ impl RaftQueue {
         let may_be_lost = id.is_some() || matches!(input, Input::Raft(..));
         let failed = if may_be_lost && self.length.load(Ordering::Relaxed) >= QUEUED_MAX {
             Failed::Overloaded
-        } else if self.send(Ok(input)) {
+        } else if self.send(Ok(Some(input))) {
             return None;
         } else {
             Failed::Unavailable
@@ -69,8 +74,23 @@ impl RaftQueue {
         self.events.send(event).is_ok()
     }
 
-    fn run(&self, (job, role): (Job, Role)) {
-        self.send(catch_unwind(AssertUnwindSafe(|| timings::run(job, role))));
+    fn is_empty(&self) -> bool {
+        self.length.load(Ordering::Relaxed) == 0
+    }
+
+    /// Runs a disk job, and passes on its result: directly, if `runner` is idle.
+    fn run(&self, (job, role): (Job, Role), runner: &Weak<Mutex<Runner>>) {
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            let (done, runner) = (timings::run(job, role), runner.upgrade());
+            let idle =
+                runner.as_ref().filter(|_| self.is_empty()).and_then(|it| it.try_lock().ok());
+            let Some(mut runner) = idle else { return Some(Some(done)) };
+            runner.handle(vec![done]);
+            (runner.deadline() < runner.armed).then_some(None)
+        }));
+        if let Some(event) = result.transpose() {
+            self.send(event);
+        }
     }
 }
 
@@ -88,63 +108,83 @@ pub(super) fn spawn(
     inbox: Inbox,
     jobs: Vec<Job>,
 ) -> io::Result<()> {
-    let lane = |name| {
-        let ((jobs, waiting), queue) = (mpsc::channel(), inbox.queue.clone());
-        start(name, move || waiting.into_iter().for_each(|job| queue.run(job))).map(|()| jobs)
-    };
-    let (wal, background) = (lane("disk")?, lane("snapshot")?);
+    let ((wal, appends), (background, others)) = (mpsc::channel(), mpsc::channel());
     jobs.into_iter().for_each(|job| drop(background.send((job, Role::Follower))));
-    let (view, timed) = (driver.view(), BTreeMap::new());
-    let thread = RaftThread { driver: driver.clone(), server, wal, background, view, timed };
+    let (view, queue) = (driver.view(), inbox.queue.clone());
+    count_role(view.raft.role);
+    let runner = Arc::new(Mutex::new(Runner {
+        driver: driver.clone(),
+        server,
+        queue,
+        wal,
+        background,
+        view,
+        timed: BTreeMap::new(),
+        armed: Instant::MAX,
+    }));
+    let lane = |name, waiting: mpsc::Receiver<_>, runner| {
+        let queue = inbox.queue.clone();
+        start(name, move || waiting.into_iter().for_each(|job| queue.run(job, &runner)))
+    };
+    lane("disk", appends, Arc::downgrade(&runner))?;
+    lane("snapshot", others, Weak::new())?;
     start("server", move || {
         // A panic ends only the server role: the agent and its local services keep running.
-        if catch_unwind(AssertUnwindSafe(move || thread.run(&inbox))).is_err() {
-            tracing::error!(target: "agent", "the server has failed and takes part no longer: restart this agent");
-        }
+        let _ = catch_unwind(AssertUnwindSafe(move || run(&runner, &inbox)));
+        tracing::error!(target: "agent", "the server has failed and takes part no longer: restart this agent");
         // No read may be served from state that is no longer replicated.
         let update = Output::Update(Arc::default(), vec![Watched::Rows(Topic::All)]);
         driver.handle(agent::Input::Server(update));
     })
 }
 
-struct RaftThread {
+/// The server, with what carries out its outputs.
+struct Runner {
     driver: Driver,
     server: Server,
+    queue: RaftQueue,
     wal: mpsc::Sender<(Job, Role)>,
     background: mpsc::Sender<(Job, Role)>,
     /// The view that was published last. It is kept, so that a large state is freed here and not under the agent's lock.
     view: Arc<View>,
     /// The pending requests that have a metric.
     timed: BTreeMap<AskId, Timed>,
+    /// The time at which the Raft thread wakes by itself.
+    armed: Instant,
 }
 
-impl RaftThread {
-    fn run(mut self, inbox: &Inbox) {
-        count_role(self.view.raft.role);
-        let mut sampled = Clock::now();
-        loop {
-            let due = self.server.deadline();
-            let first =
-                match due.map(|due| Duration::from_nanos(due.nanos_since(self.driver.now()))) {
-                    Some(left) => inbox.events.recv_timeout(left).ok(),
-                    None => inbox.events.recv().ok(),
-                };
-            let events = first.into_iter().chain(inbox.events.try_iter()).take(BATCH_MAX);
-            let inputs: Vec<Input> =
-                events.map(|event| event.unwrap_or_else(|panic| resume_unwind(panic))).collect();
-            inbox.queue.length.fetch_sub(inputs.len(), Ordering::Relaxed);
-            let arrived = Clock::now();
-            if arrived - sampled >= CONTACT_INTERVAL {
-                sampled = arrived;
-                self.sample_contacts();
-            }
-            for input in &inputs {
-                if let Input::Request(id, request) = input {
-                    self.timed.extend(Timed::begin(request, arrived).map(|it| (*id, it)));
-                }
-            }
-            self.handle(inputs);
+/// Returns only when another thread has panicked in the server.
+fn run(shared: &Mutex<Runner>, inbox: &Inbox) -> Option<Infallible> {
+    let mut sampled = Clock::now();
+    let mut runner = shared.lock().ok()?;
+    loop {
+        runner.armed = runner.deadline();
+        let left = Duration::from_nanos(runner.armed.nanos_since(runner.driver.now()));
+        drop(runner);
+        let first = inbox.events.recv_timeout(left).ok();
+        runner = shared.lock().ok()?;
+        let events = first.into_iter().chain(inbox.events.try_iter()).take(BATCH_MAX);
+        let inputs: Vec<Input> = events
+            .inspect(|_| _ = inbox.queue.length.fetch_sub(1, Ordering::Relaxed))
+            .filter_map(|event| event.unwrap_or_else(|panic| resume_unwind(panic)))
+            .collect();
+        let arrived = Clock::now();
+        if arrived - sampled >= CONTACT_INTERVAL {
+            sampled = arrived;
+            runner.sample_contacts();
         }
+        for input in &inputs {
+            if let Input::Request(id, request) = input {
+                runner.timed.extend(Timed::begin(request, arrived).map(|it| (*id, it)));
+            }
+        }
+        runner.handle(inputs);
+    }
+}
+
+impl Runner {
+    fn deadline(&self) -> Instant {
+        self.server.deadline().unwrap_or(Instant::MAX)
     }
 
     fn handle(&mut self, mut inputs: Vec<Input>) {
@@ -165,9 +205,12 @@ impl RaftThread {
                 }
             }
             if !outputs.is_empty() {
-                self.driver.with(|agent, now| {
-                    outputs.into_iter().for_each(|input| agent.handle(input, now))
-                });
+                let pass_on = || {
+                    self.driver.with(|agent, now| {
+                        outputs.into_iter().for_each(|input| agent.handle(input, now));
+                    })
+                };
+                if self.queue.is_empty() { direct::then_write(pass_on) } else { pass_on() }
             }
             if inline.is_empty() {
                 return;

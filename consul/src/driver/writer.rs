@@ -15,6 +15,7 @@ use uwasa_catalog::agent::Response;
 use uwasa_catalog::egress::{BEHIND_MAX, Backlog};
 use uwasa_catalog::rpc::{Message, RpcResponse};
 
+use super::direct;
 use crate::egress::Recipient;
 use crate::rpc::frame;
 
@@ -22,6 +23,8 @@ use crate::rpc::frame;
 const BATCH_BYTES: usize = 256 << 10;
 /// The capacity that a connection's write buffer keeps between writes.
 const IDLE_BYTES: usize = 16 << 10;
+/// The most further messages that the Raft thread encodes itself.
+const FEW: usize = 3;
 
 pub(super) enum Outgoing {
     Message(Message),
@@ -56,8 +59,11 @@ impl Writer {
         mut outgoing: mpsc::Receiver<Outgoing>,
     ) -> io::Result<()> {
         while self.wait(&mut outgoing).await.is_some() {
+            direct::take_turn().await;
+            direct::leave_unless(outgoing.len() <= FEW).await;
             self.fill_batch(&mut outgoing);
             let large = self.large.pop();
+            direct::leave_unless(large.is_none() && self.batch.len() <= IDLE_BYTES).await;
             let parts: Option<[Bytes; 3]> = large.map(|(number, it)| it.into_frame(number));
             let batch = &self.batch;
             let write = async {
