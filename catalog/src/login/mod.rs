@@ -1,6 +1,6 @@
 //! Logins: an auth method of type `jwt` trades a signed identity for an ACL token.
 //!
-//! [`Logins`] decides on the leader. It does no I/O and no cryptography: it asks the driver to load an issuer's keys or to
+//! `Logins` decides on the leader. It does no I/O and no cryptography: it asks the driver to load an issuer's keys or to
 //! verify a signature with a [`Job`], and continues when the [`Report`] arrives.
 
 mod binding;

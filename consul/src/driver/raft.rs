@@ -1,6 +1,6 @@
 //! The Raft thread, which runs the sans-IO [`Server`] on batches of inputs, and the threads that write its files.
 //!
-//! Most of the processor time of a single write goes into waking threads. So while no input waits, the WAL's thread reports a sync to
+//! Most of the CPU time of a single write goes into waking threads. So while no input waits, the WAL's thread reports a sync to
 //! the server itself, and the thread that runs the server sends its messages.
 
 use std::any::Any;

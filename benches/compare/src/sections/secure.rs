@@ -44,7 +44,7 @@ pub(super) fn measure(bench: &mut Bench, values: &mut Values) -> Result<(), Fail
     Ok(())
 }
 
-/// Processor time of all agents together.
+/// CPU time of all agents together.
 fn cpu(agents: &[Server]) -> Result<Duration, Failure> {
     agents.iter().map(|agent| process::exact_cpu(agent.id()?)).sum()
 }
@@ -54,7 +54,7 @@ fn anonymous(agents: &[Server]) -> Result<f64, Failure> {
     agents.iter().map(|agent| Ok(process::memory(agent.id()?)?.anonymous as f64)).sum()
 }
 
-/// Writes per second through the client, and microseconds of all agents' processor time for one.
+/// Writes per second through the client, and microseconds of all agents' CPU time for one.
 fn writes(bench: &Bench, agents: &[Server], clients: usize) -> Result<(f64, f64), Failure> {
     let (client, before, begin) = (&agents[3], cpu(agents)?, Instant::now());
     let (puts, _) = rate(client, clients, bench.pace.throughput, |number, next| {
