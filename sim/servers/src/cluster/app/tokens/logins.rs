@@ -172,6 +172,8 @@ impl Logins {
         let mut claims =
             json!({"aud": format!("r{revision}"), "iat": wall, "exp": wall + 86_400, "app": "S1"});
         match flaw {
+            // A time of 0 counts as absent, so such a JWT would not be expired.
+            Some(Flaw::Expired) if wall == 100 => claims["exp"] = (-1).into(),
             Some(Flaw::Expired) => claims["exp"] = (wall - 100).into(),
             Some(Flaw::Unbound) => claims["app"] = Value::Null,
             Some(Flaw::Forged) | None => {}
