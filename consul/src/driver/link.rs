@@ -15,7 +15,7 @@ use uwasa_catalog::egress::Caller;
 use uwasa_catalog::rpc::{Hello, Message, RpcRequest, RpcResponse, Screen, Screened};
 
 use super::writer::{Outgoing, Writer};
-use super::{Driver, direct};
+use super::{Driver, direct, raft};
 use crate::egress::{Paced, Recipient, RenderPool};
 use crate::rpc::frame;
 use crate::stream::Stream;
@@ -139,9 +139,11 @@ impl Driver {
                 self.handle(Input::Receiving(link));
             }
             // The frames that have arrived together share one turn of the agent.
+            let mut bytes = 0;
             loop {
                 let frame =
                     frame::next(&mut reader, limit, || self.handle(Input::Receiving(link))).await?;
+                bytes += frame.1.len();
                 match self.decode(link, screen, frame).await? {
                     Some(Message::Call(number, request, is_forwarded)) => {
                         if let Some(response) = intercept(&request, is_forwarded) {
@@ -164,11 +166,20 @@ impl Driver {
                     break;
                 }
             }
+            self.deliver(link, messages.drain(..), bytes);
+        }
+    }
+
+    /// Passes messages to the agent, whose frames have so many bytes together.
+    fn deliver(&self, link: LinkId, messages: impl Iterator<Item = Message>, bytes: usize) {
+        let queue = || {
             self.with(|agent, now| {
-                messages
-                    .drain(..)
-                    .for_each(|message| agent.handle(Input::Message(link, message), now));
+                messages.for_each(|message| agent.handle(Input::Message(link, message), now));
             });
+        };
+        match &self.0.raft {
+            Some(raft) if bytes <= raft::SMALL_BYTES => raft.pass_small(queue),
+            _ => queue(),
         }
     }
 

@@ -8,6 +8,7 @@ mod consul;
 pub(crate) mod counters;
 mod dial;
 mod direct;
+mod inbox;
 mod link;
 pub(crate) mod local;
 mod raft;
@@ -38,7 +39,7 @@ use crate::egress::RenderPool;
 use crate::tls::Tls;
 use crate::{clock, rng};
 use link::Queue;
-use raft::RaftQueue;
+use raft::Raft;
 use writer::Outgoing;
 
 /// The longest sleep of the timer task, which also follows the wall clock.
@@ -89,7 +90,7 @@ struct Shared {
     /// Notified when the agent's deadline comes before the time for which the timer task sleeps.
     rearm: Notify,
     /// `None` on a client.
-    raft: Option<RaftQueue>,
+    raft: Option<Arc<Raft>>,
     /// `None` without a data directory.
     saver: Option<save::Saver>,
     dials: mpsc::UnboundedSender<Dial>,
@@ -154,7 +155,7 @@ impl Driver {
         // Opening a server may begin a snapshot.
         let is_job = |output| if let Output::Disk(job) = output { Some(job) } else { None };
         let jobs = std::iter::from_fn(|| agent.next_output()).filter_map(is_job).collect();
-        let (raft, inbox) = server.as_ref().map(|_| raft::queue()).unzip();
+        let raft = server.as_ref().map(|_| Arc::default());
         let ((dials, to_dial), (effects, to_run)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (requests, links) = (BTreeMap::new(), BTreeMap::new());
@@ -186,8 +187,8 @@ impl Driver {
             tls,
             pool: RenderPool::start().map_err(StartError::Thread)?,
         }));
-        if let Some((server, inbox)) = server.zip(inbox) {
-            raft::spawn(driver.clone(), server, inbox, jobs).map_err(StartError::Thread)?;
+        if let Some((server, raft)) = server.zip(driver.0.raft.as_ref()) {
+            raft::spawn(driver.clone(), server, raft, jobs).map_err(StartError::Thread)?;
         }
         task::spawn(driver.clone().keep_time());
         task::spawn(driver.clone().keep_publishing());
@@ -345,7 +346,7 @@ impl Driver {
                 state.requests.remove(&id).map(|sender| sender.send(result).ok());
             }
             Output::Server(input) => {
-                if let Some(refusal) = self.0.raft.as_ref().and_then(|raft| raft.push(input)) {
+                if let Some(refusal) = self.0.raft.as_ref().and_then(|it| it.inbox.push(input)) {
                     state.agent.handle(Input::Server(refusal), now);
                 }
             }

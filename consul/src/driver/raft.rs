@@ -1,14 +1,13 @@
 //! The Raft thread, which runs the sans-IO [`Server`] on batches of inputs, and the threads that write its files.
 //!
 //! Most of the CPU time of a single write goes into waking threads. So while no input waits, the WAL's thread reports a sync to
-//! the server itself, and the thread that runs the server sends its messages.
+//! the server itself, and the thread that runs the server sends its messages. A link's task runs the server too, but only for
+//! small messages that leave it nothing to apply, because the same threads answer gossip.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, Weak, mpsc};
+use std::sync::{Arc, Mutex, OnceLock, Weak, mpsc};
 use std::time::{Duration, Instant as Clock};
 use std::{io, thread};
 
@@ -19,77 +18,63 @@ use uwasa_catalog::storage::{Job, Lane};
 use uwasa_catalog::store::{Topic, Watched};
 use uwasa_core::time::Instant;
 
+use super::inbox::{Event, Inbox};
 use super::timings::{self, Timed};
 use super::{Driver, direct};
 use crate::telemetry;
 
-/// Most inputs queued for the Raft thread; further requests are refused and Raft messages dropped.
-const QUEUED_MAX: usize = 16_384;
-/// Most inputs in one batch.
-const BATCH_MAX: usize = 1_024;
-
+/// The most bytes that a link's task passes to the server itself.
+pub(super) const SMALL_BYTES: usize = 4_096;
+/// For so long after a large Raft frame, a small one may be the last piece of a snapshot.
+const TRANSFER_TIME: Duration = Duration::from_secs(10);
 /// The pause between samples of the last contact with the followers.
 const CONTACT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// An input, or the panic of a thread that has run a disk job. `None` only makes the Raft thread look at the server again.
-type Event = Result<Option<Input>, Box<dyn Any + Send>>;
-
-/// The sending end of the Raft thread's queue.
-#[derive(Clone)]
-pub(super) struct RaftQueue {
-    events: mpsc::Sender<Event>,
-    length: Arc<AtomicUsize>,
+/// What other threads have of the server.
+#[derive(Default)]
+pub(super) struct Raft {
+    pub(super) inbox: Inbox,
+    runner: OnceLock<Weak<Mutex<Runner>>>,
 }
 
-/// Its receiving end.
-pub(super) struct Inbox {
-    events: mpsc::Receiver<Event>,
-    queue: RaftQueue,
-}
-
-pub(super) fn queue() -> (RaftQueue, Inbox) {
-    let (sender, events) = mpsc::channel();
-    let queue = RaftQueue { events: sender, length: Arc::default() };
-    (queue.clone(), Inbox { events, queue })
-}
-
-impl RaftQueue {
-    /// Queues an input. Returns the answer to a request that cannot be queued.
-    pub(super) fn push(&self, input: Input) -> Option<Output> {
-        let id = if let Input::Request(id, _) = &input { Some(*id) } else { None };
-        let may_be_lost = id.is_some() || matches!(input, Input::Raft(..));
-        let failed = if may_be_lost && self.length.load(Ordering::Relaxed) >= QUEUED_MAX {
-            Failed::Overloaded
-        } else if self.send(Ok(Some(input))) {
-            return None;
-        } else {
-            Failed::Unavailable
-        };
-        id.map(|id| Output::Answer(id, Err(failed)))
-    }
-
-    /// Returns whether the Raft thread still runs.
-    pub(super) fn send(&self, event: Event) -> bool {
-        self.length.fetch_add(1, Ordering::Relaxed);
-        self.events.send(event).is_ok()
-    }
-
-    fn is_empty(&self) -> bool {
-        self.length.load(Ordering::Relaxed) == 0
-    }
-
-    /// Runs a disk job, and passes on its result: directly, if `runner` is idle.
-    fn run(&self, (job, role): (Job, Role), runner: &Weak<Mutex<Runner>>) {
+impl Raft {
+    /// Runs the server on this thread, if it is idle and `take` gives events. Returns whether it has run.
+    fn run_here(&self, take: impl FnOnce(&Runner) -> Option<Vec<Event>>) -> bool {
         let result = catch_unwind(AssertUnwindSafe(|| {
-            let (done, runner) = (timings::run(job, role), runner.upgrade());
-            let idle =
-                runner.as_ref().filter(|_| self.is_empty()).and_then(|it| it.try_lock().ok());
-            let Some(mut runner) = idle else { return Some(Some(done)) };
-            runner.handle(vec![done]);
-            (runner.deadline() < runner.armed).then_some(None)
+            let runner = self.runner.get()?.upgrade()?;
+            let mut runner = runner.try_lock().ok()?;
+            let events = take(&runner)?;
+            runner.handle_events(events);
+            Some(runner.deadline() < runner.armed)
         }));
-        if let Some(event) = result.transpose() {
-            self.send(event);
+        match result {
+            Ok(None) => return false,
+            Ok(Some(false)) => {}
+            Ok(Some(true)) => _ = self.inbox.send(Ok(None)),
+            Err(panic) => _ = self.inbox.send(Err(panic)),
+        }
+        true
+    }
+
+    /// Runs `queue`, which passes small messages to the agent. Then runs the server on them, if that is sure to be brief.
+    pub(super) fn pass_small(&self, queue: impl FnOnce()) {
+        let is_routine = |input: &Input| {
+            matches!(input, Input::Request(..))
+                || matches!(input, Input::Raft(_, frame) if frame.len() <= SMALL_BYTES)
+        };
+        if let Some(held) = self.inbox.hold(queue) {
+            self.run_here(|runner| runner.is_calm().then(|| held.take(is_routine))?);
+        }
+    }
+
+    /// Runs a disk job, and passes on its result: directly, if that is allowed and the server is idle.
+    fn run_job(&self, (job, role): (Job, Role), may_run_server: bool) {
+        let mut done = Some(catch_unwind(AssertUnwindSafe(|| Some(timings::run(job, role)))));
+        if may_run_server && done.as_ref().is_some_and(Result::is_ok) {
+            self.run_here(|_| self.inbox.is_empty().then(|| Vec::from_iter(done.take())));
+        }
+        if let Some(event) = done {
+            self.inbox.send(event);
         }
     }
 }
@@ -105,32 +90,38 @@ fn start(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
 pub(super) fn spawn(
     driver: Driver,
     server: Server,
-    inbox: Inbox,
+    raft: &Arc<Raft>,
     jobs: Vec<Job>,
 ) -> io::Result<()> {
     let ((wal, appends), (background, others)) = (mpsc::channel(), mpsc::channel());
     jobs.into_iter().for_each(|job| drop(background.send((job, Role::Follower))));
-    let (view, queue) = (driver.view(), inbox.queue.clone());
+    let view = driver.view();
     count_role(view.raft.role);
     let runner = Arc::new(Mutex::new(Runner {
         driver: driver.clone(),
         server,
-        queue,
+        raft: Arc::clone(raft),
         wal,
         background,
         view,
         timed: BTreeMap::new(),
         armed: Instant::MAX,
+        sampled: Clock::now(),
+        transfer_until: Instant::ZERO,
     }));
-    let lane = |name, waiting: mpsc::Receiver<_>, runner| {
-        let queue = inbox.queue.clone();
-        start(name, move || waiting.into_iter().for_each(|job| queue.run(job, &runner)))
+    raft.runner.get_or_init(|| Arc::downgrade(&runner));
+    let lane = |name, waiting: mpsc::Receiver<_>, may_run_server| {
+        let raft = Arc::clone(raft);
+        start(name, move || waiting.into_iter().for_each(|job| raft.run_job(job, may_run_server)))
     };
-    lane("disk", appends, Arc::downgrade(&runner))?;
-    lane("snapshot", others, Weak::new())?;
+    lane("disk", appends, true)?;
+    lane("snapshot", others, false)?;
+    let raft = Arc::clone(raft);
     start("server", move || {
         // A panic ends only the server role: the agent and its local services keep running.
-        let _ = catch_unwind(AssertUnwindSafe(move || run(&runner, &inbox)));
+        let _ = catch_unwind(AssertUnwindSafe(|| run(&runner, &raft.inbox)));
+        raft.inbox.close();
+        drop(runner);
         tracing::error!(target: "agent", "the server has failed and takes part no longer: restart this agent");
         // No read may be served from state that is no longer replicated.
         let update = Output::Update(Arc::default(), vec![Watched::Rows(Topic::All)]);
@@ -142,7 +133,7 @@ pub(super) fn spawn(
 struct Runner {
     driver: Driver,
     server: Server,
-    queue: RaftQueue,
+    raft: Arc<Raft>,
     wal: mpsc::Sender<(Job, Role)>,
     background: mpsc::Sender<(Job, Role)>,
     /// The view that was published last. It is kept, so that a large state is freed here and not under the agent's lock.
@@ -151,40 +142,57 @@ struct Runner {
     timed: BTreeMap<AskId, Timed>,
     /// The time at which the Raft thread wakes by itself.
     armed: Instant,
+    /// When the last contact with the followers was sampled.
+    sampled: Clock,
+    /// Until then a snapshot may be arriving.
+    transfer_until: Instant,
 }
 
 /// Returns only when another thread has panicked in the server.
 fn run(shared: &Mutex<Runner>, inbox: &Inbox) -> Option<Infallible> {
-    let mut sampled = Clock::now();
     let mut runner = shared.lock().ok()?;
     loop {
         runner.armed = runner.deadline();
         let left = Duration::from_nanos(runner.armed.nanos_since(runner.driver.now()));
         drop(runner);
-        let first = inbox.events.recv_timeout(left).ok();
+        inbox.wait(left);
         runner = shared.lock().ok()?;
-        let events = first.into_iter().chain(inbox.events.try_iter()).take(BATCH_MAX);
-        let inputs: Vec<Input> = events
-            .inspect(|_| _ = inbox.queue.length.fetch_sub(1, Ordering::Relaxed))
-            .filter_map(|event| event.unwrap_or_else(|panic| resume_unwind(panic)))
-            .collect();
-        let arrived = Clock::now();
-        if arrived - sampled >= CONTACT_INTERVAL {
-            sampled = arrived;
-            runner.sample_contacts();
-        }
-        for input in &inputs {
-            if let Input::Request(id, request) = input {
-                runner.timed.extend(Timed::begin(request, arrived).map(|it| (*id, it)));
-            }
-        }
-        runner.handle(inputs);
+        runner.handle_events(inbox.take_batch());
     }
 }
 
 impl Runner {
     fn deadline(&self) -> Instant {
         self.server.deadline().unwrap_or(Instant::MAX)
+    }
+
+    /// Whether a small message leaves the server nothing to apply, and no entries to send again. A sole voter is never calm,
+    /// since it syncs on the thread that runs it.
+    fn is_calm(&self) -> bool {
+        let (View { raft, status, .. }, now) = (&*self.view, self.driver.now());
+        raft.applied_index == raft.last_log.index
+            && status.leader.is_some()
+            && status.servers.voters().nth(1).is_some()
+            && raft.followers.values().all(|it| it.keeps_up)
+            && (self.transfer_until..self.deadline()).contains(&now)
+    }
+
+    fn handle_events(&mut self, events: Vec<Event>) {
+        let unwrap = |event: Event| event.unwrap_or_else(|panic| resume_unwind(panic));
+        let inputs = Vec::from_iter(events.into_iter().filter_map(unwrap));
+        let arrived = Clock::now();
+        if arrived - self.sampled >= CONTACT_INTERVAL {
+            self.sampled = arrived;
+            self.sample_contacts();
+        }
+        for input in &inputs {
+            if let Input::Request(id, request) = input {
+                self.timed.extend(Timed::begin(request, arrived).map(|it| (*id, it)));
+            } else if matches!(input, Input::Raft(_, frame) if frame.len() > SMALL_BYTES) {
+                self.transfer_until = self.driver.now() + TRANSFER_TIME;
+            }
+        }
+        self.handle(inputs);
     }
 
     fn handle(&mut self, mut inputs: Vec<Input>) {
@@ -210,7 +218,7 @@ impl Runner {
                         outputs.into_iter().for_each(|input| agent.handle(input, now));
                     })
                 };
-                if self.queue.is_empty() { direct::then_write(pass_on) } else { pass_on() }
+                if self.raft.inbox.is_empty() { direct::then_write(pass_on) } else { pass_on() }
             }
             if inline.is_empty() {
                 return;

@@ -24,7 +24,7 @@ async fn a_panic_ends_the_server_and_nothing_is_answered_from_what_it_leaves() {
     let local = Local::new("a", [0; 32], 0);
     let (driver, _effects) = Driver::open(settings, local, None, Tls::default()).expect("it opens");
     assert!(driver.view().status.leads && driver.view().has_state());
-    assert!(driver.0.raft.as_ref().expect("a server").send(Err(Box::new("planted"))));
+    assert!(driver.0.raft.as_ref().expect("a server").inbox.send(Err(Box::new("planted"))));
     while driver.view().status.leads {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
