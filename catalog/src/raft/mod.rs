@@ -140,6 +140,8 @@ pub(crate) struct RaftNode {
     is_cold: bool,
     /// The followers whose probe was repeated in the last heartbeat interval, and when.
     reprobed: Vec<(ServerId, Instant)>,
+    /// The term and the index of the last append that this server has acknowledged.
+    acknowledged: (u64, u64),
     mutant: Planted,
 }
 
@@ -190,6 +192,7 @@ impl RaftNode {
             refused_candidate: None,
             is_cold: !is_new,
             reprobed: Vec::new(),
+            acknowledged: (0, 0),
             mutant,
         };
         if raft.is_sole_voter() {

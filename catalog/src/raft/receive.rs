@@ -58,14 +58,31 @@ impl RaftNode {
         let queued = self.raw.raft.msgs.len();
         let was_pre_candidate = self.raw.raft.state == StateRole::PreCandidate;
         self.note_pre_vote(&message);
+        let committed = self.committed();
+        let is_empty = message.entries.is_empty();
         // The errors need no handling: the peer is unknown, or a proposal was dropped.
         let _ = self.raw.step(message);
+        self.omit_repeated_acknowledgement(queued, is_empty && self.committed() > committed);
         self.mark_cold_election(queued, was_pre_candidate);
         if repeats_probe {
             self.limit_probe(queued, now);
         }
         self.reset_timeout();
         Ok(())
+    }
+
+    /// The leader announces each commit by an empty append, whose acknowledgement would only repeat that of the entries.
+    /// A leader that has missed the first one asks again with the same commit index, and then gets its answer.
+    fn omit_repeated_acknowledgement(&mut self, position: usize, only_commits: bool) {
+        let messages = &mut self.raw.raft.msgs;
+        let accepts =
+            |it: &&Message| it.get_msg_type() == MessageType::MsgAppendResponse && !it.reject;
+        let Some(new) = messages.get(position).filter(accepts).map(|it| (it.term, it.index)) else {
+            return;
+        };
+        if std::mem::replace(&mut self.acknowledged, new) == new && only_commits {
+            messages.remove(position);
+        }
     }
 
     /// The crate repeats a probe, with all its entries, for each heartbeat response. On a slow link the heartbeats

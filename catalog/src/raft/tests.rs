@@ -56,6 +56,18 @@ fn a_pre_vote_of_an_earlier_election_does_not_count() {
     }
 }
 
+#[test]
+fn the_news_of_a_commit_is_acknowledged_only_if_the_leader_asks_again() {
+    let (mut node, entry) = (follower(), wire::entry(2, 2, vec![1].into()).unwrap());
+    let append = message(MsgAppend, 2, |it| it.entries = vec![entry].into());
+    let news = message(MsgAppend, 2, |it| (it.index, it.log_term, it.commit) = (2, 2, 2));
+    for (bytes, answers) in [(append, 1), (news.clone(), 1), (news, 2)] {
+        node.step(2, bytes, START).unwrap();
+        assert_eq!(node.raw.raft.msgs.len(), answers);
+    }
+    assert_eq!(node.committed(), 2);
+}
+
 /// A follower that has committed entry 2 in term 2, without a lease on its leader.
 fn with_committed_entry() -> (RaftNode, Instant) {
     let (mut node, entry) = (follower(), wire::entry(2, 2, vec![1].into()).unwrap());
