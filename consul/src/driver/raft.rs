@@ -12,7 +12,7 @@ use std::time::{Duration, Instant as Clock};
 use std::{io, thread};
 
 use uwasa_catalog::agent;
-use uwasa_catalog::replica::{AskId, Role};
+use uwasa_catalog::replica::{AskId, Follower, Role};
 use uwasa_catalog::server::{Failed, Input, Output, Server, View};
 use uwasa_catalog::storage::{Job, Lane};
 use uwasa_catalog::store::{Topic, Watched};
@@ -166,14 +166,16 @@ impl Runner {
         self.server.deadline().unwrap_or(Instant::MAX)
     }
 
-    /// Whether a small message leaves the server nothing to apply, and no entries to send again. A sole voter is never calm,
+    /// Whether a small message leaves the server nothing to apply, and at most one entry to send again. A sole voter is never calm,
     /// since it syncs on the thread that runs it.
     fn is_calm(&self) -> bool {
         let (View { raft, status, .. }, now) = (&*self.view, self.driver.now());
+        // The slower follower has yet to acknowledge the last write.
+        let is_close = |it: &Follower| it.keeps_up && it.matched.index + 1 >= raft.last_log.index;
         raft.applied_index == raft.last_log.index
             && status.leader.is_some()
             && status.servers.voters().nth(1).is_some()
-            && raft.followers.values().all(|it| it.keeps_up)
+            && raft.followers.values().all(is_close)
             && (self.transfer_until..self.deadline()).contains(&now)
     }
 
