@@ -90,6 +90,10 @@ enum Obstacle {
     Missing(String),
     #[error("the other voters have a quorum, and their leader has yet to add it")]
     NotNeeded,
+    #[error(
+        "the other voters that it knows have no leader, so it may have missed a change of the voters"
+    )]
+    Leaderless,
     #[error("it looks like a clone, since its node ID, or both its name and its files, are new")]
     LooksCloned,
     #[error("{0} has a leader, or runs a release before 0.1.5")]
@@ -122,7 +126,7 @@ impl Obstacle {
 
     /// For so long it is no reason to tell an operator. A leader adds a server only when gossip has given up its old address.
     fn usual_time(&self, grace: Duration) -> Duration {
-        if let Self::NotNeeded | Self::Twins(_) | Self::NotFirst(_) = self {
+        if let Self::NotNeeded | Self::Leaderless | Self::Twins(_) | Self::NotFirst(_) = self {
             DETECTION_TIME
         } else {
             grace
@@ -148,7 +152,8 @@ impl Moved {
         } else if has_seeds {
             Some(Obstacle::Seeds)
         } else if voting > self.servers.voters().count() / 2 {
-            Some(Obstacle::NotNeeded)
+            let has_leader = members(roster).any(|it| it.halted_at.is_none());
+            Some(if has_leader { Obstacle::NotNeeded } else { Obstacle::Leaderless })
         } else if let Some(it) = members(roster).find(|it| it.halted_at.is_none()) {
             Some(Obstacle::NotHalted(it.name.clone()))
         } else if let Some(it) = members(roster)

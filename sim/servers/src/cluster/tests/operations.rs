@@ -251,3 +251,25 @@ fn a_server_that_replaces_its_former_id_does_not_wait_to_stabilize() {
     world.boot(new);
     wait_for_voters(&mut world, &[1, 2, new]);
 }
+
+#[test]
+fn a_moved_server_that_has_missed_a_change_of_the_voters_says_so_and_loses_no_write() {
+    let (mut world, leader) = cluster(1);
+    let [leaver, lagging] = [1, 2].map(|it| (leader + it) % 3);
+    world.hang(lagging, 60 * SECOND);
+    put(&mut world, leader, "/v1/kv/k", "1");
+    world.input(leaver, Input::Leave);
+    world.wait_for(10 * SECOND, "the leave", |world| !world.is_up(leaver));
+    wait_for_voters(&mut world, &[leader, lagging]);
+    world.lose(lagging);
+    let new = copy(&mut world, lagging);
+    world.machines[new].node_id = node_id(lagging);
+    [leaver, new].into_iter().for_each(|server| world.boot(server));
+    world.pass(40 * SECOND);
+    let (_, error) = ask(&mut world, CLIENT, "PUT", "/v1/kv/k", "2");
+    assert!(error.contains("may have missed a change of the voters"), "{error}");
+    assert!(error.ends_with("confirm-move data"), "{error}");
+    world.files(new).replace(MOVED, MOVED_NOW).unwrap();
+    wait_for_voters(&mut world, &[leader, leaver, new]);
+    assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
+}
