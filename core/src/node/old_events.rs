@@ -60,7 +60,10 @@ impl Node {
         let left = BTreeSet::from_iter(state.left_members().flatten().filter(|_| is_asked));
         // An agent that knows only itself has no history: its events are those that it has sent before its join.
         let is_established = || state.status_ltimes().nth(1).is_some();
-        if past.is_new || past.before_leave.is_some_and(|it| it < state.clocks.event) {
+        // After all members have left, the Lamport times from before the leave are used again.
+        let may_have_run = past.before_leave.is_some_and(|it| it < state.clocks.event)
+            && !self.serf.has_first_events_of(state);
+        if past.is_new || may_have_run {
             let is_wanted = past.replays || past.has_own_snapshot || !self.joins.asked.is_empty();
             return if is_asked {
                 OldEvents::Skip

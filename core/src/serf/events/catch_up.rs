@@ -18,6 +18,7 @@ use crate::serf::state::OldEvents;
 use crate::stats::bump;
 use crate::swim::Swim;
 use crate::trace::EventPath;
+use crate::wire::serf::State;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct CatchUp {
@@ -75,6 +76,16 @@ impl Serf {
     /// The first Lamport time of the events that this node may have missed.
     pub(crate) fn first_missed_event(&self) -> u64 {
         if self.catch_up.is_new { self.events.ltime_min } else { self.events.time() }
+    }
+
+    /// Whether a peer's events begin with one that this process has had, and with no other. Then they are no history.
+    pub(crate) fn has_first_events_of(&self, state: &State<'_>) -> bool {
+        let Some(own) = self.events.slot(1) else { return false };
+        let mut first = state.events().flatten().filter(|it| it.0 == 1).peekable();
+        first.peek().is_some()
+            && first.all(|(_, name, payload)| {
+                own.events.iter().any(|it| *it.0 == *name && it.1 == payload.unwrap_or_default())
+            })
     }
 
     pub(in crate::serf) fn is_history(&self, ltime: u64, old: OldEvents) -> bool {

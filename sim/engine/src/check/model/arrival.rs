@@ -145,6 +145,7 @@ impl Process {
             skips_if(is_asked && concerns_join)
         } else if self.arrival.is_new()
             || self.arrival.before_leave.is_some_and(|it| it < state.clocks.event)
+                && !(is_corrected && self.events.has_first_of(state))
         {
             let is_unasked = !self.commands.has_join(false) && !self.driver.replays;
             let has_history = names().count() > 1 || self.arrival.is_sought;

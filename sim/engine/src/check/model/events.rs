@@ -23,12 +23,15 @@ const HOLD_AFTER_JOIN: Nanos = 10 * SECOND;
 /// Events of one Lamport time.
 const SAME_TIME_MAX: usize = 256;
 const HELD_MAX: usize = 512;
+const TWO_DIALS: &str = "held events after two dials of one seed";
 /// A flood is over after so long without an event that waits. Even then one event is sent per `PACE_MIN`.
 const FLOOD_PAUSE: Nanos = 5 * SECOND;
 const PACE_MIN: Nanos = SECOND;
 
 struct Newcomer {
     holds_until: Nanos,
+    /// It may hold events until then, because a dial may have been an attempt to join.
+    may_hold_until: Nanos,
     held: BTreeSet<(u64, Bytes)>,
 }
 
@@ -50,9 +53,11 @@ pub(super) struct Events {
 impl Events {
     /// `started_at`: unless the process starts as a member.
     pub(super) fn new(clock: u64, started_at: Option<Nanos>, config: &Config) -> Self {
-        let newcomer = started_at
-            .filter(|_| clock == 1)
-            .map(|at| Newcomer { holds_until: at + HOLD_AFTER_START, held: BTreeSet::new() });
+        let newcomer = started_at.filter(|_| clock == 1).map(|at| Newcomer {
+            holds_until: at + HOLD_AFTER_START,
+            may_hold_until: 0,
+            held: BTreeSet::new(),
+        });
         let floor = if config.snapshot { clock } else { 0 };
         Self {
             clock,
@@ -66,6 +71,16 @@ impl Events {
         }
     }
 
+    /// Whether a state has events of the first Lamport time, and this process has had all of them.
+    pub(super) fn has_first_of(&self, state: &serf::State<'_>) -> bool {
+        let mut first = state.events().flatten().filter(|it| it.0 == 1).peekable();
+        first.peek().is_some()
+            && first.all(|(_, name, payload)| {
+                let payload = Bytes::copy_from_slice(payload.unwrap_or_default());
+                self.seen.contains(&(1, name.into(), payload))
+            })
+    }
+
     pub(super) fn is_waiting(&self, op: u64) -> bool {
         self.waiting.iter().any(|it| it.0 == op)
     }
@@ -77,6 +92,13 @@ impl Events {
 
     pub(super) fn on_join_attempt(&mut self, now: Nanos) {
         self.newcomer.iter_mut().for_each(|it| it.holds_until = now + HOLD_AFTER_JOIN);
+    }
+
+    /// The node has dialed a seed of a join again, and the model cannot tell which of the two dials was the attempt.
+    pub(super) fn on_possible_attempt(&mut self, now: Nanos) -> Verdict {
+        let Some(it) = &mut self.newcomer else { return Ok(()) };
+        it.may_hold_until = now + HOLD_AFTER_JOIN;
+        if it.held.is_empty() { Ok(()) } else { Err(Stop::Undecided(TWO_DIALS)) }
     }
 
     pub(super) fn note_wait(&mut self, now: Nanos) {
@@ -135,6 +157,9 @@ impl Process {
     ) -> Verdict {
         match &mut self.events.newcomer {
             Some(it) if it.held.len() >= HELD_MAX => Err(Stop::Undecided("512 held events")),
+            Some(it) if step.now < it.may_hold_until && it.holds_until < it.may_hold_until => {
+                Err(Stop::Undecided(TWO_DIALS))
+            }
             Some(it) if step.now < it.holds_until => {
                 it.held.insert((event.ltime, bytes.clone()));
                 witness(&mut self.events.clock, event.ltime)

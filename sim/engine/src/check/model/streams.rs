@@ -157,11 +157,14 @@ impl Process {
             return Ok(());
         }
         let is_seed = self.commands.on_dial(to, step.now);
+        let is_other_dial = !is_seed && self.commands.on_other_dial(to);
         if is_seed && self.commands.has_join(true) {
             self.events.on_join_attempt(step.now);
+        } else if is_other_dial && self.commands.has_join(true) {
+            self.events.on_possible_attempt(step.now)?;
         }
         let reasons = [
-            is_seed || self.commands.on_other_dial(to),
+            is_seed || is_other_dial,
             self.count_attempt(to),
             self.try_remembered(to, step.now),
             self.table.iter().any(|it| it.is_live() && it.addr() == to),
