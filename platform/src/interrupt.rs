@@ -27,6 +27,21 @@ pub fn on_signal(mut handler: impl FnMut(i32) + Send + 'static) -> io::Result<()
     ctrlc::set_handler(move || handler(SIGINT)).map_err(io::Error::other)
 }
 
+/// From now on an abort, such as that after a failed allocation, ends the process with this status, where the system allows it.
+pub fn exit_on_abort(status: i32) {
+    #[cfg(unix)]
+    {
+        static ONCE: std::sync::Once = std::sync::Once::new();
+        ONCE.call_once(|| {
+            let (signal, always) = (signal_hook::consts::SIGABRT, std::sync::Arc::new(true.into()));
+            // Without the handler the process still ends.
+            let _ = signal_hook::flag::register_conditional_shutdown(signal, status, always);
+        });
+    }
+    #[cfg(not(unix))]
+    let _ = status;
+}
+
 /// Whether this process ignores a signal that would otherwise end it.
 #[must_use]
 pub fn is_ignored(signal: i32) -> bool {

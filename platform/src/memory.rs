@@ -16,6 +16,15 @@ pub struct Memory {
 /// The addresses that a process has at most, in bytes.
 pub const ADDRESS_SPACE: u64 = if usize::BITS == 32 { 3 << 30 } else { u64::MAX };
 
+impl Memory {
+    /// Whether the limit also counts addresses that an allocator has only reserved.
+    #[must_use]
+    pub fn counts_reserves(&self) -> bool {
+        self.limit == ULIMIT
+    }
+}
+
+const ULIMIT: &str = "the limit of ulimit -v";
 const FREE: &str = "the machine's free memory";
 
 /// The smallest of what the system says: free memory, and on Linux the limits of control groups and `ulimit -v`.
@@ -56,7 +65,7 @@ fn field(file: &Path, word: &str) -> Option<u64> {
 fn address_space(proc: &Path) -> Option<Memory> {
     let most = field(&proc.join("self/limits"), "Max address space")?;
     let taken = field(&proc.join("self/status"), "VmSize:").unwrap_or(0).saturating_mul(1_024);
-    Some(Memory { bytes: most.saturating_sub(taken), limit: "the limit of ulimit -v".into() })
+    Some(Memory { bytes: most.saturating_sub(taken), limit: ULIMIT.into() })
 }
 
 /// Names of a controller's files: limits, what is taken, and of that the cache which gives way.

@@ -187,3 +187,27 @@ fn a_world_that_cannot_fit_is_refused_with_a_size_that_would() {
     assert_eq!(output.status.code(), Some(3));
     has(&text(&output.stderr), &["of memory", "try --set nodes="]);
 }
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_world_that_outgrows_the_memory_by_new_tags_ends_with_advice() {
+    let work = "work = [{ at = '0s', set_tags = { version = '2' }, nodes = '*' }]";
+    let script = "ulimit -v 300000; exec \"$0\" run s.toml --set nodes=4000 --seeds 1 --no-report";
+    let mut command = std::process::Command::new("sh");
+    command.current_dir(scenario("figures-tags", work));
+    let output =
+        command.args(["-c", script, env!("CARGO_BIN_EXE_sim")]).output().expect("sh starts");
+    assert_eq!(output.status.code(), Some(3));
+    has(&text(&output.stderr), &["out of memory", "try --set nodes="]);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_reserves_of_the_allocator_do_not_end_a_small_world() {
+    let script = "ulimit -v 300000; exec \"$0\" run s.toml --seeds 2 --jobs 2 --no-report";
+    let mut command = std::process::Command::new("sh");
+    command.current_dir(scenario("figures-reserves", ""));
+    let output =
+        command.args(["-c", script, env!("CARGO_BIN_EXE_sim")]).output().expect("sh starts");
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+}

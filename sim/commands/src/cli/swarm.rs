@@ -17,6 +17,7 @@ use uwasa_sim_scenario::{Nanos, parse_duration};
 
 use super::capsules::file_name;
 use super::ci::JunitFlag;
+use super::memory::{Watch, admit};
 use super::progress::time_left;
 use super::{Console, Exit, Sets, interrupt, load_one, shrink};
 use crate::program::Program;
@@ -162,13 +163,15 @@ fn prepare(
     args: &SwarmArgs,
     program: &Program,
     console: &mut Console,
-) -> Result<Option<Target>, Exit> {
+) -> Result<(Option<Target>, Watch), Exit> {
     args.junit.begin(console)?;
     let target = target(args, program, console)?;
     let mut jobs = args.jobs;
-    if let Some(target) = &target {
-        super::memory::admit(Footprint::of(target.spec()), least_bytes(target.spec()), console)?;
-        let fitting = Footprint::of(target.spec()).jobs(usize::MAX, jobs);
+    let needs = target.as_ref().map(|it| (Footprint::of(it.spec()), least_bytes(it.spec())));
+    let (size, least) = needs.unwrap_or((Footprint { bytes: 0, nodes: 1 }, 0));
+    let watch = admit(size, least, console)?;
+    if target.is_some() {
+        let fitting = size.jobs(usize::MAX, jobs);
         fitting.limited.iter().for_each(|text| console.error(text));
         jobs = u16::try_from(fitting.count).ok();
     }
@@ -180,12 +183,12 @@ fn prepare(
         console.error(error.to_string());
         return Err(Exit::Failed);
     }
-    Ok(target)
+    Ok((target, watch))
 }
 
 pub(super) fn swarm(args: &SwarmArgs, program: &Program, console: &mut Console) -> Exit {
     prepare(args, program, console)
-        .map_or_else(|exit| exit, |target| search(args, target, program, console))
+        .map_or_else(|exit| exit, |(target, _watch)| search(args, target, program, console))
 }
 
 fn search(

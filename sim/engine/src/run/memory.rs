@@ -1,7 +1,7 @@
 //! The memory that a simulation needs, and how many fit into this machine at once.
 
 use uwasa_core::time::SECOND;
-use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, Scenario, Spec, Start};
+use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, Scenario, Spec, Start, WorkKind};
 
 /// What one observer keeps about one subject in a partition: row, suspicion, timers and queued broadcast; see reports/speed.md.
 const BYTES_PER_PAIR: u64 = 200;
@@ -49,6 +49,20 @@ impl Footprint {
                 .saturating_add(state)
         });
         Self { bytes: each.fold(0, u64::saturating_add), nodes: spec.hosts_len() }
+    }
+
+    /// The advice for a run that has used up the `available` bytes. If the estimate was lower, it has missed a cause of
+    /// growth, so this assumes that no tables are shared.
+    pub fn exhaustion(self, available: u64) -> String {
+        let worst = self.bytes.max(bytes_of(self.nodes, false, 0));
+        if worst > available {
+            let bytes = if self.bytes > available { self.bytes } else { worst };
+            return Self { bytes, ..self }.refusal(available);
+        }
+        format!(
+            "the {} that were free are used up: free some, or try --jobs 1, a shorter duration or less work",
+            gibibytes(available)
+        )
     }
 
     /// Says that it does not fit into so many bytes, and how many nodes would.
@@ -162,9 +176,15 @@ fn shares_tables(scenario: &Scenario) -> bool {
             }
             (None, _) => scenario.nodes.len(),
         });
+    let announced = scenario.workload.iter().map(|work| {
+        let (WorkKind::SetTags { nodes, .. } | WorkKind::Leave { nodes, .. }) = &work.kind else {
+            return 0;
+        };
+        nodes.len()
+    });
     matches!(scenario.start, Start::Warm)
         && !links.iter().any(|link| lossy(link.loss_ppm))
-        && changed.sum::<usize>() <= scenario.nodes.len() / 8
+        && changed.chain(announced).sum::<usize>() <= scenario.nodes.len() / 8
 }
 
 /// Memory that this process can still get, if the system says (Linux does): the smallest of what is free and what limits
@@ -222,7 +242,9 @@ mod tests {
         let shared = bytes("");
         assert!(shared < GIB / 4, "{shared} bytes");
         assert_eq!(bytes(calm), shared);
-        for rest in ["start = \"cold\"", split, lossy] {
+        let tags = "work = [{ at = '0s', set_tags = { v = '2' }, nodes = '*' }]";
+        let leaves = "work = [{ at = '0s', leave = 'host1..host5000' }]";
+        for rest in ["start = \"cold\"", split, lossy, tags, leaves] {
             assert!(bytes(rest) > 2 * GIB, "{rest}");
         }
     }
