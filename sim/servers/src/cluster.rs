@@ -161,6 +161,7 @@ pub(crate) struct Cluster {
     /// What each `roll_back_disk` will put back, by action and host.
     images: BTreeMap<(u32, NodeIndex), admin::Image>,
     late_frames: wire::LateFrames,
+    originals: strays::Originals,
     aimed: triggers::Stages,
     ledger: Ledger,
     views: views::Views,
@@ -214,6 +215,7 @@ impl Cluster {
             backups: BTreeMap::new(),
             images: BTreeMap::new(),
             late_frames: wire::LateFrames::default(),
+            originals: strays::Originals::default(),
             aimed: BTreeMap::new(),
             ledger: Ledger::new(scenario, &plan),
             views: views::Views::default(),

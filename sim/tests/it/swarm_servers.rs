@@ -53,11 +53,15 @@ fn the_shipped_agent_breaks_nothing_and_every_server_invariant_is_put_to_the_tes
 }
 
 /// These capsules take seconds each, so only a campaign runs them.
-const SLOW: [&str; 9] = [
+const SLOW: [&str; 13] = [
     "copied_volumes_wait_for_each_other.toml",
     "down_policy_allow_ends_at_the_leader.toml",
+    "follower_of_the_primary_cannot_check_a_token.toml",
     "follower_refuses_entries_after_a_rollback.toml",
     "new_leader_waits_for_its_own_token_lookup.toml",
+    "originals_boot_before_the_clients_have_followed.toml",
+    "originals_boot_before_the_move_is_over.toml",
+    "push_pull_skips_in_place_of_a_pending_join.toml",
     "restarted_member_stays_leaving.toml",
     "rolled_back_server_answers_from_its_own_state.toml",
     "rolled_back_server_lowers_the_floor_of_stale_reads.toml",
@@ -65,7 +69,7 @@ const SLOW: [&str; 9] = [
     "transaction_shows_details_from_before_its_turn.toml",
 ];
 
-/// Each capsule is a bug of the agent that the swarm has found, named after its cause. Any change to the agent changes
+/// Each capsule is a bug of the agent or of a checker that the swarm has found, named after its cause. Any change to the agent changes
 /// which seeds would show it, so a campaign runs some others too.
 #[test]
 fn the_bugs_that_the_swarm_has_found_stay_fixed() {
@@ -84,6 +88,23 @@ fn the_bugs_that_the_swarm_has_found_stay_fixed() {
             assert_eq!(trial.failures, [], "{}, seed {seed}", file.path().display());
         }
     }
+}
+
+#[test]
+fn a_moved_server_that_has_missed_a_change_of_the_voters_may_wait_for_an_operator() {
+    let text = "title = 't'
+        duration = '360s'
+        nodes = 3
+        servers = { count = 3, election = '500ms' }
+        start = { join = ['*'], kind = 'cold', retry = '1s' }
+        work = [{ at = '8s', remove_server = 'host1' }, { at = '18s', terminate = 'host3' }]
+        fault = [
+          { at = '5s', until = '19s', hang_disk = 'host3' },
+          { at = '20s', copy_disk = 'host3' },
+          { at = '21s', restart = 'host1' },
+          { at = '22s', move = { node = 'host3', to = '10.200.0.1:7946' } },
+        ]";
+    assert_eq!(run_text(text, 1, "leadership").expect("a valid scenario").failures, []);
 }
 
 #[test]

@@ -31,6 +31,9 @@ pub struct Limits {
     health: u64,
     suspicion: Nanos,
     spread: Nanos,
+    /// The transmit limit in ticks of gossip, and the datagrams of one tick.
+    repetition: Nanos,
+    fan_out: usize,
     push_pull_first: Nanos,
     push_pull: Nanos,
     reconnect: Nanos,
@@ -88,6 +91,8 @@ impl Limits {
             health: u64::from(config.awareness_max_multiplier).max(1),
             suspicion: shortest.saturating_mul(config.suspicion_max_timeout_mult.into()),
             spread: gossip.saturating_mul(limit + doublings + 2),
+            repetition: gossip.saturating_mul(limit),
+            fan_out: usize::try_from(config.gossip_nodes).unwrap_or(1),
             push_pull_first: base,
             push_pull,
             reconnect,
@@ -133,7 +138,12 @@ impl Limits {
         self.detection(dead).saturating_add(self.reconnect).saturating_add(self.dissemination())
     }
 
-    /// Until a queue to which nothing is added is empty.
+    /// Until a node with so many peers has sent so many full datagrams as often as the transmit limit says.
+    pub(super) fn sending(&self, datagrams: usize, peers: usize) -> Nanos {
+        self.repetition.saturating_mul(datagrams.div_ceil(self.fan_out.min(peers).max(1)) as u64)
+    }
+
+    /// Until a queue to which nothing is added is empty, apart from the time for [`Self::sending`] it.
     #[must_use]
     pub const fn drain(&self) -> Nanos {
         self.spread.saturating_mul(4).saturating_add(SLACK)

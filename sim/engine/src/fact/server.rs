@@ -310,6 +310,9 @@ pub enum ServerFact {
     /// This server starts after a rollback of all servers. Until [`Self::Began`], its state may be of the abandoned history.
     #[doc(hidden)]
     Rewound,
+    /// A Raft message that a `delay_raft` has held back reaches this server, perhaps after the end of that fault.
+    #[doc(hidden)]
+    LateFrame,
     /// The state store has refused a step of a restore as superseded.
     #[doc(hidden)]
     RestoreRefused,

@@ -94,6 +94,9 @@ impl Cluster {
     }
 
     fn start_agent(&mut self, host: NodeIndex, life: u32, context: &mut Context<'_>) {
+        if self.postpone_stray(host, context.notes) {
+            return self.hosts[host as usize].life = life;
+        }
         self.prepare_disk(host);
         let mut rng = Rng::from_seed_stream(self.key, SEED_STREAMS + u64::from(host));
         let mut seeds = [[0; 32]; 2];

@@ -76,6 +76,7 @@ impl Cluster {
                 self.trigger(host, Trigger::MembershipChange);
             }
         }
+        self.retire_originals(host);
         is_first
     }
 

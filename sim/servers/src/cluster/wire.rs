@@ -106,6 +106,7 @@ impl Cluster {
     pub(super) fn deliver_frame(&mut self, host: NodeIndex, life: u32, frame: u32) {
         let frame = self.late_frames.frames.remove(&frame);
         if let Some((from, bytes)) = frame.filter(|_| self.hosts[host as usize].life == life) {
+            self.facts.emit(host, ServerFact::LateFrame);
             self.give(host, Task::LateFrame(from, bytes));
         }
     }

@@ -1,10 +1,10 @@
 //! `drained`: in a calm world every queue of broadcasts runs empty: nothing is sent more often than the transmit limit.
 //!
 //! Source: SWIM 4.1; docs/protocol.md, "Transmit limit". Judged once the world has been calm, and no event or query was
-//! sent, for as long as the limit of transmissions takes in ticks of gossip. Excused: nodes that have nobody to gossip
-//! to.
+//! sent, for as long as gossip needs to send what was queued then. Excused: nodes that have nobody to gossip to.
 
 use uwasa_core::command::Command;
+use uwasa_core::node::Node;
 use uwasa_core::trace::Trace;
 use uwasa_sim_scenario::Nanos;
 
@@ -12,15 +12,53 @@ use crate::check::sides::Side;
 use crate::check::{Finding, GossipChecker, Kind, Stage, views};
 use crate::fact::{Fact, Moment};
 
-/// How many queued messages must drain within one bound.
-const BATCH: usize = 128;
+/// The bytes of a message about a member, apart from two names and its tags.
+const FACT_OVERHEAD: usize = 96;
 
-/// When the last message was put into the world.
+/// The messages in the queues of one node.
+#[derive(Clone, Copy, Debug, Default)]
+struct Queued {
+    /// About members.
+    facts: usize,
+    /// Intents, events and queries.
+    others: usize,
+}
+
+impl Queued {
+    fn of(node: &Node) -> Self {
+        let info = node.info();
+        let others = info.intent_queue + info.event_queue + info.query_queue;
+        Self { facts: node.facts_len(), others }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Checker {
+    /// When the last message was put into the world.
     sent_at: Nanos,
     /// When a node last accepted an event or a query, which an exempt host may have held back.
     accepted_at: Nanos,
+    /// What each host had queued at its last news.
+    queued: Vec<Queued>,
+}
+
+impl Checker {
+    fn note_queues(&mut self, host: usize, stage: Stage<'_>) {
+        if let Some(node) = &stage.scene.nodes[host] {
+            self.queued.resize(stage.scene.nodes.len(), Queued::default());
+            self.queued[host] = Queued::of(node);
+        }
+    }
+}
+
+/// How many messages about members fit into a datagram at least.
+fn facts_per_datagram(stage: Stage<'_>) -> usize {
+    let size = |(host, node): (_, &Node)| {
+        let own = node.member(uwasa_core::pool::NodeId(host), stage.scene.pool)?;
+        Some(2 * stage.scene.scenario.protocol_name(host).len() + own.profile.meta.len())
+    };
+    let largest = views::checked(stage).filter_map(size).max().unwrap_or(0) + FACT_OVERHEAD;
+    (stage.scene.scenario.config.gossip_room() / largest).max(1)
 }
 
 impl GossipChecker for Checker {
@@ -28,23 +66,24 @@ impl GossipChecker for Checker {
         &[Kind::Command, Kind::Record, Kind::Status, Kind::Message]
     }
 
-    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, _: Stage<'_>, _: &mut Finding) {
-        let news = match fact {
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, _: &mut Finding) {
+        match fact {
             Fact::Trace(Trace::EventAccepted { .. } | Trace::QueryAccepted { .. }) => {
-                return self.accepted_at = moment.at;
+                self.accepted_at = moment.at;
             }
-            Fact::Asked { command: Command::UserEvent { .. } | Command::Query(_), .. } => true,
-            Fact::Asked { .. } | Fact::Done { .. } => false,
+            Fact::Asked { command: Command::UserEvent { .. } | Command::Query(_), .. } => {
+                self.sent_at = moment.at;
+            }
+            Fact::Asked { .. } | Fact::Done { .. } => return,
             // A change of a record, or an intent, is passed on.
-            _ => true,
-        };
-        if news {
-            self.sent_at = moment.at;
+            _ => self.sent_at = moment.at,
         }
+        self.note_queues(moment.node as usize, stage);
     }
 
     fn finish(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
         stage.phase.excuse_unrest(at, finding);
+        let per_datagram = facts_per_datagram(stage);
         for (host, node) in views::checked(stage) {
             let Some(side @ Side { limits, .. }) = stage.phase.side(host) else { continue };
             let accepted_at = if side.is_exposed { self.accepted_at } else { 0 };
@@ -52,11 +91,12 @@ impl GossipChecker for Checker {
             if quiet < limits.drain() || node.alive_len() < 2 {
                 continue;
             }
-            let info = node.info();
-            let waiting =
-                node.facts_len() + info.intent_queue + info.event_queue + info.query_queue;
-            // A node that has just learnt a large cluster queues more than a few datagrams hold.
-            if quiet < limits.drain().saturating_mul(waiting.div_ceil(BATCH) as u64) {
+            let (now, then) = (Queued::of(node), self.queued.get(host as usize));
+            let (then, waiting) = (then.copied().unwrap_or_default(), now.facts + now.others);
+            let datagrams =
+                now.facts.max(then.facts).div_ceil(per_datagram) + now.others.max(then.others);
+            let sending = limits.sending(datagrams, node.alive_len() - 1);
+            if waiting > 0 && quiet < limits.drain().saturating_add(sending) {
                 continue;
             }
             finding.exercise();
@@ -71,6 +111,8 @@ impl GossipChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Spec;
+
     use crate::check::testing::Stand;
 
     #[test]
@@ -79,6 +121,19 @@ mod tests {
         stand.tell_tags(0);
         stand.wait(100_000_000_000);
         assert!(stand.fails_with("host1 still has 1 messages to gossip"));
+    }
+
+    #[test]
+    fn long_tags_take_more_datagrams_than_their_number_shows() {
+        let text = format!(
+            "title = 't'\nduration = '65s'\nnodes = {{ count = 60, tags = {{ cert = '{}' }} }}
+            config.gossip_nodes = 1
+            work = [{{ at = '30s', set_tags = {{ v = '2' }}, nodes = '*' }}]",
+            "x".repeat(480)
+        );
+        let run = crate::run::run(&Spec::of(&text), 1, &crate::run::Options::default());
+        let verdict = run.root().result.invariants.iter().find(|it| it.name == "drained");
+        assert_eq!(verdict.map(|it| it.violations), Some(0));
     }
 
     #[test]

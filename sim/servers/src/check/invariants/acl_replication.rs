@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::Finding;
-use uwasa_sim_engine::fact::acl::{AclEvent, Login, Object, Use};
+use uwasa_sim_engine::fact::acl::{AclEvent, Login, Object, Use, Verdict};
 use uwasa_sim_engine::fact::{ServerFact, WanFact};
 use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, NodeIndex, Servers};
 
@@ -135,8 +135,12 @@ impl WanChecker for Checker {
         match fact.acl_event() {
             Some(AclEvent::Used(used)) => {
                 let case = Case { history: &self.history, plan: acls, used };
+                // A follower of the primary that lacks the token has not reached its leader. No down policy applies then.
+                let is_unknown_there = matches!(used.verdict, Verdict::Unchecked)
+                    && !truth.is_settled(acls.primary, began)
+                    && self.history.may_be_absent(used.token, window);
                 if case.has_rows(window)
-                    && !(may_be_down && case.follows_down_policy())
+                    && !(may_be_down && (is_unknown_there || case.follows_down_policy()))
                     && !case.is_explained(window)
                 {
                     finding.violate(at, || case.describe(&place(), window));

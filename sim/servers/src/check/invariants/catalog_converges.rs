@@ -43,7 +43,7 @@ pub(super) struct Checker {
     /// How many edits each agent took in one instant.
     edits: BTreeMap<(NodeIndex, Nanos), u32>,
     /// When any `serfHealth` last changed. The leader commits one at a time.
-    reconciled_at: Nanos,
+    reconciled: (Nanos, NodeIndex),
     /// When the last slow fsync ends.
     slow_until: Nanos,
     last_tick: Nanos,
@@ -117,7 +117,7 @@ impl Checker {
             let start =
                 own.map_or(led + RETRY, |it| it.recovered(led, truth.plan.agent.rpc_hold_timeout));
             let due = start.max(since) + if it.has_drifted { FULL_SYNC } else { 0 };
-            if due.max(self.reconciled_at) >= latest {
+            if due.max(self.reconciled.0) >= latest {
                 it.wanted = Some((wanted, since));
                 continue;
             }
@@ -173,6 +173,10 @@ impl Checker {
         finding: &mut Finding,
     ) {
         let Some(node) = self.nodes.get(&host) else { return };
+        // After a restore the catalog may have the instance without its maintenance. Then the node's return offers it.
+        if truth.is_restored && self.reconciled == (at, host) && !node.was_written() {
+            return;
+        }
         let service = truth.plan.services[service as usize].name.as_str();
         let maintenance = ["", service].map(|it| Item::Check(maintenance_id(it)));
         if let Some(item) = maintenance.iter().find(|it| node.owes(it)) {
@@ -259,7 +263,7 @@ impl ClusterChecker for Checker {
                 finding.exercise();
                 let it = self.members.entry(host).or_default();
                 it.has_drifted = it.demanded != Some(health);
-                (it.stored, it.wanted, self.reconciled_at) = (health, None, at);
+                (it.stored, it.wanted, self.reconciled) = (health, None, (at, host));
                 if health.is_none() {
                     self.nodes.entry(host).or_default().drifted = Some(at);
                 }

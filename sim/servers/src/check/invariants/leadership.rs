@@ -58,7 +58,8 @@ impl ClusterChecker for Checker {
                 });
             }
             ServerFact::Follows | ServerFact::Ended => _ = self.leaders.remove(&node),
-            ServerFact::Host(_) | ServerFact::Impaired(_) => {
+            // A late acknowledgement counts for the leader's check of its quorum.
+            ServerFact::Host(_) | ServerFact::Impaired(_) | ServerFact::LateFrame => {
                 _ = self.leaders.entry(node).and_modify(|it| *it = at)
             }
             _ => {}

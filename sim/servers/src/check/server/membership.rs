@@ -41,6 +41,12 @@ impl Membership {
         self.configurations.iter().rev().map(|it| &it.voters[..])
     }
 
+    /// A log index at or after the last change of the voters; `None` if they have never changed.
+    pub(crate) fn changed_at(&self) -> Option<u64> {
+        let mut pairs = self.configurations.windows(2).rev();
+        pairs.find(|it| it[0].voters != it[1].voters)?[1].index
+    }
+
     /// Whether the server on a host is a voter.
     pub(crate) fn votes(&self, node: NodeIndex) -> bool {
         self.voting.contains(&node)

@@ -6,6 +6,7 @@
 
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::MemberStatus;
+use uwasa_core::wire::tags;
 use uwasa_sim_engine::check::Stage;
 use uwasa_sim_engine::fact::HostState;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Start};
@@ -115,13 +116,8 @@ impl Survey<'_> {
         }
         let can_vote = |node: &NodeIndex| {
             let host = truth.host(*node);
-            // A moved server rightly waits while a voter is down.
-            let may_wait = || {
-                (host.was_copied || host.moved_from.is_some())
-                    && !truth.membership.history().take(1).flatten().all(|it| self.is_healthy(*it))
-            };
-            let has_data =
-                host.has_replica || self.is_ideal && truth.is_current(*node) && !may_wait();
+            let has_data = host.has_replica
+                || self.is_ideal && truth.is_current(*node) && !self.may_wait(*node);
             has_data && host.applied >= host.lost_until && self.is_sound(*node)
         };
         let sound: Vec<NodeIndex> = servers.iter().copied().filter(can_vote).collect();
@@ -135,6 +131,17 @@ impl Survey<'_> {
                 && servers.iter().all(|it| group.contains(it) || self.is_harmless(*it, group))
         };
         sound.iter().map(around).find(is_stable).unwrap_or_default()
+    }
+
+    /// A moved server rightly waits for an operator while a voter is down, or if it has missed a change of the voters that a
+    /// running server has applied. See docs/consul/operations.md, "Copied and renamed servers".
+    fn may_wait(&self, node: NodeIndex) -> bool {
+        let (truth, host) = (self.truth, self.truth.host(node));
+        let is_known = |index| truth.servers().any(|(_, it)| it.has_replica && it.applied >= index);
+        let has_missed = |(knows, change)| knows < change && is_known(change);
+        (host.was_copied || host.moved_from.is_some())
+            && (!truth.membership.history().take(1).flatten().all(|it| self.is_healthy(*it))
+                || host.waits_with.zip(truth.membership.changed_at()).is_some_and(has_missed))
     }
 
     /// Whether these servers must form a cluster. One that was replaced during the bootstrap can block it for good.
@@ -271,7 +278,19 @@ impl Survey<'_> {
             !matches!(self.stage.scene.scenario.start, Start::Warm)
                 || self.stage.phase.connected(observer, subject)
         };
-        self.is_ideal && can_meet() || self.status(observer, subject) == Some(MemberStatus::Alive)
+        self.is_ideal && can_meet()
+            || self.status(observer, subject) == Some(MemberStatus::Alive)
+                && self.knows_role(observer, subject)
+    }
+
+    /// Whether gossip has told the observer that a host has become a server again. Until then a leader takes it for a client.
+    fn knows_role(&self, observer: NodeIndex, subject: NodeIndex) -> bool {
+        let world = self.stage.scene;
+        let id_tag = |at: NodeIndex| {
+            let member = world.nodes[at as usize].as_ref()?.member(NodeId(subject), world.pool)?;
+            tags::decode(&member.profile.meta).get("id").map(str::to_owned)
+        };
+        !self.truth.host(subject).was_client || id_tag(observer) == id_tag(subject)
     }
 
     /// The status of a member in another's gossip; `None` if it is unknown, or known at another address.

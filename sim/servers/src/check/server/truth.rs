@@ -23,6 +23,8 @@ pub(crate) struct Host {
     pub(crate) state: HostState,
     /// Whether its agent is configured as a server.
     pub(crate) is_server: bool,
+    /// It was a server, and was then configured as a client.
+    pub(super) was_client: bool,
     /// The Raft cluster of its data directory.
     pub(crate) cluster: Option<u64>,
     /// Whether its server runs as a member of that cluster.
@@ -32,6 +34,8 @@ pub(crate) struct Host {
     /// The host whose data directory and node id it has got.
     pub(crate) moved_from: Option<NodeIndex>,
     pub(super) was_copied: bool,
+    /// While its server waits after a move: the last entry that its disk shows as committed.
+    pub(super) waits_with: Option<u64>,
     /// At how many ticks in a row it was fit to follow the quorum.
     pub(super) linked_ticks: u32,
     /// The last log entry that it has applied.
@@ -142,11 +146,13 @@ impl Truth {
             name: scenario.node_name(node).to_owned(),
             state: HostState::Off,
             is_server: node < plan.count,
+            was_client: false,
             cluster: None,
             has_replica: false,
             is_rewound: false,
             moved_from: None,
             was_copied: false,
+            waits_with: None,
             linked_ticks: 0,
             applied: 0,
             term: 0,
@@ -365,10 +371,11 @@ impl Truth {
             }
             ServerFact::Rewound => (host.is_rewound, host.applied, host.lost_until) = (true, 0, 0),
             ServerFact::DiskCopied => return host.was_copied = true,
+            ServerFact::WaitsWithState { index } => return host.waits_with = Some(index),
             ServerFact::NewRaftId => self.membership.forget(node),
             ServerFact::DiskMoved { from } => self.move_disk(from, node),
             ServerFact::Began { index, .. } => {
-                host.is_rewound = false;
+                (host.is_rewound, host.waits_with) = (false, None);
                 (host.has_replica, host.applied, host.started_at) = (true, index, at)
             }
             ServerFact::CutOff(ref others) => {
@@ -376,7 +383,7 @@ impl Truth {
                     (others.len() + 1 == self.plan.hosts() as usize).then_some(at);
             }
             ServerFact::Ended => {
-                (host.has_replica, host.is_rewound) = (false, false);
+                (host.has_replica, host.is_rewound, host.waits_with) = (false, false, None);
                 self.leader.take_if(|(leader, _)| *leader == node);
             }
             ServerFact::Host(state) => host.state = state,
@@ -397,6 +404,7 @@ impl Truth {
             ServerFact::Triggered(Trigger::Transfer) => {}
             ServerFact::Configured { is_server } => {
                 (host.is_server, host.has_retired) = (is_server, host.has_retired || !is_server);
+                host.was_client |= !is_server;
                 return self.disturb_all();
             }
             ServerFact::DiskFull(is_full) => host.disk_full = is_full,

@@ -9,7 +9,7 @@ use crate::search::swarm::document::{span, texts, whole};
 use crate::search::swarm::draft::{Draft, name};
 use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
 
-/// Moved servers have a leader by then, and gossip has given up their former hosts.
+/// Moved servers mostly have a leader by then. If they have none, the simulator starts their originals later.
 const MOVE: Nanos = 35 * SECOND;
 
 /// Adds the steps from this time on, and returns when the calm may begin.

@@ -110,6 +110,11 @@ impl Node {
         !self.was_edited && lost_at.is_some_and(|at| at <= self.started_at)
     }
 
+    /// Whether the catalog has changed a row since the agent's start.
+    pub(super) fn was_written(&self) -> bool {
+        self.rows.values().any(|row| row.stored_at.is_some_and(|at| at > self.started_at))
+    }
+
     pub(super) fn agrees(&self) -> bool {
         self.differing.is_empty()
     }

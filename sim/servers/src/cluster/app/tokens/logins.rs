@@ -57,6 +57,11 @@ fn begin_write(object: Object, revision: u32, content: Content, io: &mut Io<'_>)
     io.emit(AclEvent::Writes { object, revision, content }.into());
 }
 
+/// An `exp` that has passed by more than the leeway. A time of 0 would count as absent.
+const fn past_expiry(wall: i64) -> i64 {
+    if wall == 100 { -1 } else { wall - 100 }
+}
+
 fn present() -> Content {
     Content::Present(Grants::default())
 }
@@ -172,9 +177,7 @@ impl Logins {
         let mut claims =
             json!({"aud": format!("r{revision}"), "iat": wall, "exp": wall + 86_400, "app": "S1"});
         match flaw {
-            // A time of 0 counts as absent, so such a JWT would not be expired.
-            Some(Flaw::Expired) if wall == 100 => claims["exp"] = (-1).into(),
-            Some(Flaw::Expired) => claims["exp"] = (wall - 100).into(),
+            Some(Flaw::Expired) => claims["exp"] = past_expiry(wall).into(),
             Some(Flaw::Unbound) => claims["app"] = Value::Null,
             Some(Flaw::Forged) | None => {}
         }
@@ -253,6 +256,17 @@ impl Logins {
         io.ledger.tokens.created.push(token.clone());
         if let Some(method) = self.0.as_mut().filter(|it| it.object.number == login.method) {
             method.issued.push((object, token));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_expired_jwt_never_has_an_expiry_that_counts_as_absent() {
+        for wall in 0..200 {
+            let expiry = super::past_expiry(wall);
+            assert!(expiry != 0 && expiry <= wall - 100, "{expiry} at {wall}");
         }
     }
 }
