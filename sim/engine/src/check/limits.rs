@@ -143,7 +143,7 @@ impl Limits {
         self.repetition.saturating_mul(datagrams.div_ceil(self.fan_out.min(peers).max(1)) as u64)
     }
 
-    /// Until a queue to which nothing is added is empty, apart from the time for [`Self::sending`] it.
+    /// Until a queue to which nothing is added is empty, apart from the time that its size takes.
     #[must_use]
     pub const fn drain(&self) -> Nanos {
         self.spread.saturating_mul(4).saturating_add(SLACK)

@@ -165,9 +165,12 @@ impl Checker {
         // A host that has left is outside that peer's cluster, even if it has met others since.
         let has_left =
             peer.and_then(|it| it.member_status(NodeId(host))) == Some(MemberStatus::Left);
-        // While a new process joins, another push/pull may end first, and then skips in place of the join.
+        // While a new process joins, other push/pulls may end first. Without the promise, they skip in place of the join.
+        let is_entering =
+            !keeps_promise(host, stage) && joins.clone().any(|it| self.first_joins.contains(it));
         if (is_first || is_returning || has_left) && keeps_promise(host, stage)
-            || (is_join || is_first) && joins.next().is_some()
+            || is_join && joins.next().is_some()
+            || is_entering
         {
             self.raise_floor(host, stage);
             let has_no_events =

@@ -260,7 +260,7 @@ fn a_moved_server_that_has_missed_a_change_of_the_voters_says_so_and_loses_no_wr
     put(&mut world, leader, "/v1/kv/k", "1");
     world.input(leaver, Input::Leave);
     world.wait_for(10 * SECOND, "the leave", |world| !world.is_up(leaver));
-    wait_for_voters(&mut world, &[leader, lagging]);
+    assert!(!world.voters(leader).contains(&leaver));
     world.lose(lagging);
     let new = copy(&mut world, lagging);
     world.machines[new].node_id = node_id(lagging);
