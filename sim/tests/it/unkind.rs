@@ -122,7 +122,7 @@ fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
         ),
         ("recover_stays_armed", 443, "operation: recovery at the wrong time"),
         ("primary_rebuilt_acls", 18, "ACL primary datacenter rebuilt"),
-        ("revoked_right_returns", 586, "ACL client cut off"),
+        ("revoked_right_returns", 231, "ACL client cut off"),
         ("retired_seed_reused", 92, "fault seed address reused"),
     ];
     bugs.par_iter().for_each(|&(name, seed, label)| {
