@@ -13,11 +13,10 @@ pub use crate::config::state_rules::{RULES, added_rules, later_rules};
 use crate::io::{Cx, Outbox, StreamId};
 use crate::node::Node;
 pub use crate::node::message::{MESSAGE_BYTES_MAX, fits_datagram};
-use crate::pool::{NodeId, Pool};
-use crate::recording::Recorder;
+use crate::pool::NodeId;
 use crate::sampler::Sampler;
 pub use crate::snapshot::past::{Past, write_claim};
-use crate::why::Evidence;
+pub use crate::sweeps::{Sweeps, forget_old_names};
 use crate::wire::packet::ABRIDGED;
 
 /// These settings for an agent with or without `-replay`.
@@ -92,18 +91,4 @@ pub const FLUSH_MAX: Duration = Duration::from_secs(30);
 /// whether it helps to wait.
 pub fn flush(node: &mut Node, begins: bool) -> (usize, bool) {
     node.flush(begins)
-}
-
-/// Frees the names of former members, under the conditions of [`Node::forget_old_profiles`]. New members get their ids.
-pub fn forget_old_names(
-    node: &Node,
-    pool: &mut Pool,
-    evidence: &mut Evidence,
-    recorder: Option<&mut Recorder>,
-) {
-    node.forget_old_names(pool);
-    evidence.retain(&|id| pool.known_name(id).is_some());
-    if let Some(recorder) = recorder {
-        recorder.names_forgotten(node, pool);
-    }
 }

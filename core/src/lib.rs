@@ -87,6 +87,7 @@ mod sampler;
 mod serf;
 pub mod snapshot;
 pub mod stats;
+mod sweeps;
 mod swim;
 pub mod tags;
 #[cfg(test)]

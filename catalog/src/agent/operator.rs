@@ -76,6 +76,12 @@ impl Agent {
         self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
     }
 
+    /// Makes this server's state differ from that of the others, for a simulation.
+    #[doc(hidden)]
+    pub fn diverge(&mut self) {
+        self.server.iter_mut().for_each(|server| server.diverge());
+    }
+
     /// Runs a state check. It may have to wait for a round that has begun before it.
     pub(super) fn verify_replicas(&mut self, mut task: Box<Task>) {
         self.tell_server(server::Input::Request(task.next_number(), Request::Verify));

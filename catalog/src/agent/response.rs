@@ -77,6 +77,13 @@ impl From<Content> for Response {
 }
 
 impl Response {
+    /// The response itself, if nothing is left to render, as in a refusal.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn rendered(&self) -> Option<&RpcResponse> {
+        if let Content::Rendered(response) = &self.content { Some(response) } else { None }
+    }
+
     /// The state from which this agent answers a read, or of which it makes a backup.
     #[must_use]
     pub fn store(&self) -> Option<&Arc<Store>> {

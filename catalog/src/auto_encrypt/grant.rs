@@ -6,6 +6,8 @@ use std::time::Duration;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use uwasa_core::time::{Instant, SECOND};
 
+use crate::acl::{Authorizer, Denied, Resource};
+
 /// How long a certificate is valid.
 pub const LIFETIME: Duration = Duration::from_secs(72 * 3_600);
 /// How the common name of the CA begins. Agents recognize the CA by it, and never trust it for a server.
@@ -122,6 +124,14 @@ pub fn check_host(host: &str, datacenter: &str, domain: &str) -> Result<(), Inva
     } else {
         Ok(())
     }
+}
+
+/// Checks that a caller may get a certificate for the node that [`Names::grant`] has found.
+///
+/// # Errors
+/// It lacks `node:write`.
+pub fn authorize(caller: &Authorizer, node: &str) -> Result<(), Denied> {
+    caller.require(Resource::Node.write(node))
 }
 
 impl Names {

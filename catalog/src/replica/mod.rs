@@ -65,6 +65,8 @@ pub struct Replica {
     replacement: Option<ServerId>,
     /// The memory of the process, which bounds the log.
     pub(crate) memory: u64,
+    /// See [`Store::set_sweep_interval`].
+    pub(crate) sweep_interval: Option<u64>,
     /// The cluster time and the local time when this server became a ready leader; `None` in other roles.
     clock: Option<(u64, Instant)>,
     /// Pending proposals by log index, with their term and request id.
@@ -114,6 +116,7 @@ impl Replica {
             is_leaving: false,
             replacement: None,
             memory: u64::MAX,
+            sweep_interval: None,
             clock: None,
             changes: BTreeMap::new(),
             contacts: Contacts::default(),
@@ -548,6 +551,7 @@ impl Replica {
 
     fn apply(&mut self, log_id: LogId, content: &Content) {
         let restored_at = self.store.restored_at();
+        self.store.set_sweep_interval(self.sweep_interval);
         let applied = raft::apply(&mut self.store, log_id.index, content, self.mutant);
         if self.store.restored_at() != restored_at
             && !self.mutant.is(Mutant::RestoreKeepsSessionTimers)

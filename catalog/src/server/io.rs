@@ -38,6 +38,9 @@ pub struct Settings {
     /// The join list has yet to be tried. The server bootstraps no cluster before [`Input::SeedsTried`].
     #[doc(hidden)]
     pub has_seeds: bool,
+    /// The nanoseconds between two sweeps of the journal of deltas, for simulations that are too short for the usual interval.
+    #[doc(hidden)]
+    pub sweep_interval: Option<u64>,
     /// The advertised address of the server port.
     pub(crate) address: String,
     /// The memory of the process, in bytes.
@@ -57,6 +60,7 @@ impl Settings {
             mutant,
             autopilot: None,
             has_seeds: false,
+            sweep_interval: None,
             address: String::new(),
             memory: u64::MAX,
         }
@@ -188,6 +192,14 @@ pub struct View {
     pub state_limit: u64,
     /// The result of the last state check.
     pub(crate) verdict: Arc<Verdict>,
+}
+
+impl View {
+    /// The servers that the last state check has found to differ from the others.
+    #[doc(hidden)]
+    pub fn diverged(&self) -> impl Iterator<Item = ServerId> {
+        self.verdict.diverged.iter().copied()
+    }
 }
 
 /// The leader and the Raft membership, as one server knows them.

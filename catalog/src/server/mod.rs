@@ -81,6 +81,8 @@ pub struct Server {
     waits: Option<String>,
     /// Where this server runs, while its identity names another place.
     new_owner: Option<Owner>,
+    /// That other place, if the change is a routine one.
+    former_place: Option<u64>,
     markers: markers::Markers,
     rejoin: rejoin::Rejoin,
     /// Since when it has looked for a cluster, and found none.
@@ -154,6 +156,7 @@ impl Server {
             successions: identity.successions.clone(),
             waits: None,
             new_owner: is_elsewhere.then(|| owner.clone()),
+            former_place: identity.owner.as_ref().filter(|_| !is_moved).map(Owner::place),
             rejoin: rejoin::Rejoin::default(),
             clusterless_since: None,
             view: Arc::default(),
@@ -402,6 +405,7 @@ impl Server {
         let mut replica = Replica::open(settings, past, draw_seed(&mut self.rng), now)
             .map_err(StartError::Replica)?;
         replica.memory = self.settings.memory;
+        replica.sweep_interval = self.settings.sweep_interval;
         replica.initial_autopilot = self.settings.autopilot;
         self.stage = Stage::Running(Box::new(replica));
         (self.cluster, self.waits) = (Some(cluster), None);

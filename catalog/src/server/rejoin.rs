@@ -10,6 +10,7 @@ use super::{Server, Settings, Stage, StartError};
 use crate::entry::ServerId;
 use crate::raft::wal::Watermark;
 use crate::replica::bootstrap::Identity;
+use crate::rpc::Hello;
 use crate::storage::{self, Files};
 
 /// The pause after a disk error.
@@ -86,9 +87,14 @@ impl Server {
         {
             return Ok(());
         }
+        // The successor may have listed this server just before it restarted with a new name, address or volume.
+        let former = self.former_place.filter(|_| self.new_owner.is_some());
+        let former = former.map(|place| Hello { place: Some(place), ..own.clone() });
         let mut ids = own.stored_id.into_iter().chain([own.id]);
         let found = ids.find_map(|id| {
-            Some((id, self.roster.living().find(|it| it.is_open_to(own, id, index))?))
+            let is_open =
+                |it: &&Hello| former.iter().chain([own]).any(|own| it.is_open_to(own, id, index));
+            Some((id, self.roster.living().find(is_open)?))
         });
         let Some((id, successor)) = found else { return Ok(()) };
         let follow = |it: &mut Identity| {

@@ -60,6 +60,13 @@ pub(super) fn payload(cluster: Option<ClusterId>, frame: &[u8]) -> Option<&[u8]>
 }
 
 impl Server {
+    /// Damages the state store, for a simulation of the state check.
+    pub(crate) fn diverge(&mut self) {
+        if let Stage::Running(replica) = &mut self.stage {
+            replica.store_mut().set_stray_key(true);
+        }
+    }
+
     fn send_check(&mut self, to: ServerId, kind: u8, index: u64, numbers: &[u64]) {
         let Some(cluster) = self.cluster.filter(|_| to != self.id) else { return };
         let mut frame = cluster.to_le_bytes().to_vec();

@@ -2,9 +2,13 @@
 
 use std::io;
 
+use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::{Snapshot, Store};
+use super::{Row, Snapshot, Store};
+
+/// The key by which a simulation makes one replica differ from the others.
+static STRAY_KEY: Bytes = Bytes::from_static(b"\0diverged");
 
 struct Hasher(Xxh3Default);
 
@@ -31,5 +35,24 @@ impl Store {
         // Hashing cannot fail.
         let _ = rows.write(&mut hasher);
         hasher.0.digest()
+    }
+
+    /// Adds or removes a key outside the log, as a bug or bad memory would.
+    #[doc(hidden)]
+    pub fn set_stray_key(&mut self, is_present: bool) {
+        let (value, session) = (Bytes::new(), None);
+        let row = Row { value, flags: 0, session, lock_index: 0, create_index: 1, modify_index: 1 };
+        if is_present {
+            self.keys.rows.insert(&STRAY_KEY, row);
+        } else {
+            self.keys.rows.remove(&STRAY_KEY);
+        }
+    }
+
+    /// Whether it has the key of [`Self::set_stray_key`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_stray_key(&self) -> bool {
+        self.keys.get(&STRAY_KEY).is_some()
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use uwasa_core::time::SECOND;
 
-use super::modify_indexes::ModifyIndexes;
+use super::modify_indexes::{ModifyIndexes, Sweep};
 use super::{Store, Topic, Watched};
 use crate::entry::folded;
 
@@ -29,12 +29,14 @@ pub(super) struct Journal {
     parts: ModifyIndexes<Arc<Part>>,
     /// The cluster time of the last sweep, and the modify index before it.
     swept: (u64, u64),
+    /// A simulation's time between two sweeps.
+    interval: Option<u64>,
 }
 
 impl Journal {
     /// An empty journal whose floor is `index`.
     pub(super) fn since(index: u64) -> Self {
-        Self { parts: ModifyIndexes::since(index), swept: (0, 0) }
+        Self { parts: ModifyIndexes::since(index), ..Self::default() }
     }
 
     /// It has all changes after this index.
@@ -44,15 +46,21 @@ impl Journal {
 }
 
 impl Store {
+    /// Sweeps the journal at this interval, however small it is, in place of [`SWEEP_INTERVAL`].
+    pub(crate) const fn set_sweep_interval(&mut self, interval: Option<u64>) {
+        self.journal.interval = interval;
+    }
+
     pub(super) fn record(&mut self, part: Part) {
         let live = self.nodes.rows.len() + 2 * self.services.rows.len();
         let (index, (swept_at, until)) = (self.modify_index(), self.journal.swept);
         self.journal.parts.note_beside(Arc::new(part), index, live);
-        if self.at.abs_diff(swept_at) >= SWEEP_INTERVAL {
+        if self.at.abs_diff(swept_at) >= self.journal.interval.unwrap_or(SWEEP_INTERVAL) {
+            let sweep = Sweep { until, is_eager: self.journal.interval.is_some() };
             self.journal.swept = (self.at, index.saturating_sub(1));
-            self.journal.parts.sweep(until, live, |_| false);
-            self.services.sweep(until);
-            self.nodes.sweep(until);
+            self.journal.parts.sweep(sweep, live, |_| false);
+            self.services.sweep(sweep);
+            self.nodes.sweep(sweep);
         }
     }
 

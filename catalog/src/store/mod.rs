@@ -176,6 +176,13 @@ impl Store {
         &self.queries
     }
 
+    /// The modify index of the last change of an ACL object.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn acl_version(&self) -> u64 {
+        self.acls().index
+    }
+
     /// Whether it has no keys, and no backup was ever restored into it.
     #[must_use]
     pub fn is_blank(&self) -> bool {

@@ -10,6 +10,15 @@ pub(super) const KEYS_MAX: usize = 65_536;
 /// So many keys beyond the live ones are not worth a sweep.
 const SPARE_KEYS: usize = 64;
 
+/// One sweep of the maps.
+#[derive(Clone, Copy)]
+pub(super) struct Sweep {
+    /// A key is old if it has not changed after this index.
+    pub(super) until: u64,
+    /// Small maps are swept too.
+    pub(super) is_eager: bool,
+}
+
 /// The index of each key's last change.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct ModifyIndexes<K: Ord> {
@@ -68,9 +77,10 @@ impl<K: Ord + Clone> ModifyIndexes<K> {
         }
     }
 
-    /// Drops the keys that have not changed after `until`, except those that `stays` accepts. At most `live` keys exist.
-    pub(super) fn sweep(&mut self, until: u64, live: usize, stays: impl Fn(&K) -> bool) {
-        if self.at.len() <= live + SPARE_KEYS {
+    /// Drops the old keys, except those that `stays` accepts. At most `live` keys exist.
+    pub(super) fn sweep(&mut self, sweep: Sweep, live: usize, stays: impl Fn(&K) -> bool) {
+        let Sweep { until, is_eager } = sweep;
+        if !is_eager && self.at.len() <= live + SPARE_KEYS {
             return;
         }
         for (key, index) in &self.at.clone() {

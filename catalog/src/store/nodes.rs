@@ -3,7 +3,7 @@
 use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
-use super::modify_indexes::ModifyIndexes;
+use super::modify_indexes::{ModifyIndexes, Sweep};
 use super::weight::Table;
 use crate::entry::{Node, folded};
 
@@ -69,9 +69,9 @@ impl Nodes {
     }
 
     /// Forgets the names and ids that were deleted up to this index.
-    pub(super) fn sweep(&mut self, until: u64) {
+    pub(super) fn sweep(&mut self, sweep: Sweep) {
         let mut changed = std::mem::take(&mut self.changed);
-        changed.sweep(until, 2 * self.rows.len(), |it| self.find(it).is_some());
+        changed.sweep(sweep, 2 * self.rows.len(), |it| self.find(it).is_some());
         self.changed = changed;
     }
 

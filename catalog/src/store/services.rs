@@ -3,7 +3,7 @@
 use imbl::OrdSet;
 use serde::{Deserialize, Serialize};
 
-use super::modify_indexes::ModifyIndexes;
+use super::modify_indexes::{ModifyIndexes, Sweep};
 use super::weight::Table;
 use crate::entry::{Listeners, Mesh, Service, folded};
 
@@ -103,9 +103,9 @@ impl Services {
     }
 
     /// Forgets the names that were deleted up to this index.
-    pub(super) fn sweep(&mut self, until: u64) {
+    pub(super) fn sweep(&mut self, sweep: Sweep) {
         let mut changed = std::mem::take(&mut self.changed);
-        changed.sweep(until, self.rows.len(), |it| self.count(it, 1) > 0);
+        changed.sweep(sweep, self.rows.len(), |it| self.count(it, 1) > 0);
         self.changed = changed;
     }
 

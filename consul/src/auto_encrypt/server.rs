@@ -7,12 +7,10 @@ use std::time::{Duration, SystemTime};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use uwasa_catalog::acl::{ANONYMOUS_SECRET, Denied, Resource, Secret};
+use uwasa_catalog::acl::{ANONYMOUS_SECRET, Denied, Secret};
 use uwasa_catalog::agent::ClusterError;
-use uwasa_catalog::api::{self, Mutation, Operation, Write};
-use uwasa_catalog::auto_encrypt::{Admission, Refusal};
-use uwasa_catalog::entry::{Ca, CaChange};
-use uwasa_catalog::rpc::{Credential, RpcRequest};
+use uwasa_catalog::auto_encrypt::{Admission, Keeper, Refusal, authorize};
+use uwasa_catalog::entry::Ca;
 use uwasa_consul_adapter::sign::{self, Request, Signed, x509};
 use uwasa_core::text::start;
 
@@ -21,8 +19,6 @@ use crate::rng;
 use crate::tls::refused;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// A creation fails throughout a rolling upgrade.
-const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug, thiserror::Error)]
 enum SignError {
@@ -46,11 +42,12 @@ enum SignError {
 /// Makes port 8300 trust the stored CA. The leader creates one while there is none.
 pub(super) async fn keep_ca(agent: Arc<Agent>) {
     let (driver, mut trusted) = (&agent.driver, None);
-    let mut next_attempt = driver.now();
+    let mut keeper = Keeper::default();
     loop {
         let view = driver.view();
-        let (ca, may_create) =
-            (view.store.ca().cloned(), view.status.leads && !driver.awaits_restore(&view));
+        let ca = view.store.ca().cloned();
+        let creates =
+            ca == trusted && keeper.is_due(&view, driver.awaits_restore(&view), driver.now());
         drop(view);
         if ca != trusted {
             log_change(trusted.as_ref(), ca.as_ref());
@@ -58,8 +55,7 @@ pub(super) async fn keep_ca(agent: Arc<Agent>) {
                 tracing::error!(target: "agent", "auto_encrypt: replace the stored CA, which cannot be used: {error}");
             }
             trusted = ca;
-        } else if ca.is_none() && may_create && driver.now() >= next_attempt {
-            next_attempt = driver.now() + RETRY_INTERVAL;
+        } else if creates {
             if let Err(error) = create_ca(&agent).await {
                 tracing::debug!(target: "agent", "auto_encrypt: the CA is not created yet: {error}");
             }
@@ -80,9 +76,7 @@ fn log_change(before: Option<&Ca>, after: Option<&Ca>) {
 
 async fn create_ca(agent: &Agent) -> Result<(), SignError> {
     let id = rng::id();
-    let write = Write(Box::new(Mutation::Ca(CaChange::Create(x509::new_ca(id)?))));
-    let request = RpcRequest::Api(api::Request::new(Operation::Write(write)));
-    agent.driver.submit(Credential::Server.wrap(request.into())).await?;
+    agent.driver.submit(Keeper::creation(x509::new_ca(id)?)).await?;
     // The write has no effect if another leader was faster.
     if agent.driver.view().store.ca().is_some_and(|ca| ca.id == id) {
         tracing::info!(target: "agent", "auto_encrypt: created the CA {id}; its key is in the servers' data and in backups");
@@ -125,7 +119,7 @@ async fn issue(agent: &Agent, request: &Request) -> Result<Signed, SignError> {
     // This server's default token is not lent to the caller.
     let anonymous = Secret::from(ANONYMOUS_SECRET);
     let caller = agent.driver.identify_for_cluster(request.token.or(&anonymous)).await?;
-    caller.require(Resource::Node.write(&node))?;
+    authorize(&caller, &node)?;
     tracing::debug!(target: "agent", "auto_encrypt: signing a certificate for node {:?}", start(&node, 200));
     Ok(Signed {
         chain: x509::sign(&ca, &key, names, rng::bytes(), SystemTime::now())?,

@@ -6,6 +6,7 @@
 pub mod acl;
 pub mod api;
 mod cluster;
+pub mod guard;
 mod local;
 pub mod operation;
 mod server;

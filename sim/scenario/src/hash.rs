@@ -131,6 +131,9 @@ fn write_servers(servers: &Servers, out: &mut Hasher) -> fmt::Result {
     if servers.views != super::servers::ViewPlan::default() {
         writeln!(out, "{:?}", servers.views)?;
     }
+    if servers.guards != super::Guards::default() || servers.sweep_every.is_some() {
+        writeln!(out, "{:?} {:?}", servers.guards, servers.sweep_every)?;
+    }
     if !servers.logins.is_empty() {
         writeln!(out, "logins {:?}", servers.logins)?;
     }

@@ -1,5 +1,7 @@
 //! The list of all invariants: what `unchecked` may name, and where each applies. Their checkers lie above this layer.
 
+use crate::{ActionKind, Servers};
+
 /// One invariant.
 pub struct Definition {
     /// As in reports, and in a scenario's `unchecked`.
@@ -19,16 +21,43 @@ pub enum Scope {
     Cuts,
     /// With hosts of another cluster.
     Strangers,
+    /// With `buggify` or `buggify_driver`.
+    Buggified,
     /// With servers.
     Cluster,
     /// With clients that use the whole API.
     Api,
     /// With clients that use ACL tokens.
     Acl,
+    /// With servers, if the scenario uses this.
+    With(Feature),
     /// Between datacenters.
     Wan,
     /// Between datacenters, with clients that use ACL tokens.
     Replication,
+}
+
+/// Something that only some clusters have, and that has an invariant of its own.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Feature {
+    RateLimits,
+    AgentTokens,
+    Certificates,
+    StateCheck,
+    Readiness,
+}
+
+impl Feature {
+    pub fn is_in(self, servers: &Servers) -> bool {
+        let has = |kind| servers.actions.iter().any(|it| it.kind == kind);
+        match self {
+            Self::RateLimits => servers.guards.limits.is_some(),
+            Self::AgentTokens => !servers.guards.services_with_tokens.is_empty(),
+            Self::Certificates => servers.guards.certificate_lifetime.is_some(),
+            Self::StateCheck => has(ActionKind::Diverge) || has(ActionKind::Verify),
+            Self::Readiness => has(ActionKind::AskReady),
+        }
+    }
 }
 
 /// In the order of verdicts: gossip, clusters, WAN.
@@ -132,6 +161,11 @@ pub const INVARIANTS: &[Definition] = &[
         name: "drained",
         statement: "Without disturbances, the broadcast queues drain.",
         scope: Scope::Gossip,
+    },
+    Definition {
+        name: "checkpoints",
+        statement: "A copy of a node from its checkpoint acts alike, also after it has forgotten old names.",
+        scope: Scope::Buggified,
     },
     Definition {
         name: "protocol",
@@ -262,6 +296,31 @@ pub const INVARIANTS: &[Definition] = &[
         name: "rights",
         statement: "A token gets what its rules allow, and nothing else.",
         scope: Scope::Acl,
+    },
+    Definition {
+        name: "rate_limits",
+        statement: "An agent refuses exactly the requests above its rate limits, and those have no effect.",
+        scope: Scope::With(Feature::RateLimits),
+    },
+    Definition {
+        name: "withdrawal",
+        statement: "A service without a valid token leaves the catalog when its failure has lasted, and only then.",
+        scope: Scope::With(Feature::AgentTokens),
+    },
+    Definition {
+        name: "certificates",
+        statement: "Clients with the right to a certificate hold a current one, and no others get one.",
+        scope: Scope::With(Feature::Certificates),
+    },
+    Definition {
+        name: "divergence",
+        statement: "The state check names exactly the servers whose state differs from the most common one.",
+        scope: Scope::With(Feature::StateCheck),
+    },
+    Definition {
+        name: "readiness",
+        statement: "A server is ready if the cluster is healthy, and not while another stop would end the quorum.",
+        scope: Scope::With(Feature::Readiness),
     },
     Definition {
         name: "right_datacenter",

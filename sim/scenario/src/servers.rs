@@ -6,6 +6,7 @@ mod agent;
 mod api;
 mod clients;
 mod expect;
+mod guards;
 mod hazards;
 mod load;
 mod local;
@@ -37,6 +38,7 @@ pub use api::{ApiClients, ApiPart};
 pub(super) use clients::VERBS;
 pub(super) use expect::EXPECTATIONS;
 pub use expect::TrafficBound;
+pub use guards::{Guards, Limits};
 pub use hazards::{Overrides, RaftDelay};
 pub(crate) use load::Loads;
 pub use load::{Connection, Schedule};
@@ -103,6 +105,11 @@ pub struct Servers {
     pub cached: Vec<usize>,
     #[doc(hidden)]
     pub views: ViewPlan,
+    #[doc(hidden)]
+    pub guards: Guards,
+    /// The time between two sweeps of the journal of deltas; `None`: as in `consul`.
+    #[doc(hidden)]
+    pub sweep_every: Option<Nanos>,
     /// The positions in `tokens` of the groups with `logins`.
     #[doc(hidden)]
     pub logins: Vec<usize>,

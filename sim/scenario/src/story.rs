@@ -159,8 +159,20 @@ fn action_words(
         ActionKind::TransferLeader => (format!("transfer to {who}"), "", "leadership transfers"),
         ActionKind::RequestRecovery => (format!("recovery requested on {who}"), "", "recoveries"),
         ActionKind::Recover => (format!("recovery from {who}"), "", "recoveries"),
+        ActionKind::ConfirmMove => (format!("move of {who} confirmed"), "", "confirmed moves"),
+        ActionKind::Diverge => (format!("state of {who} diverges"), "", "divergences"),
+        ActionKind::Verify => ("states verified".into(), "", "verifications"),
+        ActionKind::AskReady => {
+            (format!("readiness of {who} polled"), "polls end", "readiness polls")
+        }
+        ActionKind::RevokeToken(_) => {
+            (format!("token on {who} revoked"), "token valid", "revocations")
+        }
+        ActionKind::ReplaceCa => ("CA replaced".into(), "", "new CAs"),
         ActionKind::Edit(edit) => edit.words(&who, servers),
-        ActionKind::RemoveServer => (format!("{who} removed"), "", "removed servers"),
+        ActionKind::RemoveServer | ActionKind::RemovePeer => {
+            (format!("{who} removed"), "", "removed servers")
+        }
         ActionKind::Terminate => (format!("{who} terminated"), "restarted", "terminations"),
         ActionKind::WallClock { .. } => {
             (format!("wall clock of {who} set"), "wall clock right", "wall clock steps")

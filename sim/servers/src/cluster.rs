@@ -8,6 +8,8 @@ mod actions;
 mod admin;
 mod app;
 mod application;
+mod certificates;
+mod commands;
 mod direct;
 mod disk;
 mod egress;
@@ -17,10 +19,12 @@ mod host;
 mod issuer;
 mod ledger;
 mod lifecycle;
+pub(crate) mod limits;
 mod link;
 mod local;
 mod observe;
 mod operator;
+mod own_tokens;
 mod reach;
 mod rows;
 mod service;
@@ -112,6 +116,16 @@ enum Event {
         fault: u32,
         host: NodeIndex,
     },
+    /// An operator asks a server whether it is ready.
+    AskReady {
+        host: NodeIndex,
+        action: u32,
+    },
+    /// The tool that keeps the tokens of a host looks at them.
+    Provision(NodeIndex),
+    /// An agent looks at its certificate or its CA.
+    CertificateTick(NodeIndex),
+    Certificate(NodeIndex, certificates::Step),
     /// A timer of an application may have come.
     Client(u32, Timer),
     /// An action of the plan begins or ends.
@@ -162,6 +176,7 @@ pub(crate) struct Cluster {
     images: BTreeMap<(u32, NodeIndex), admin::Image>,
     late_frames: wire::LateFrames,
     originals: strays::Originals,
+    signings: certificates::Signings,
     aimed: triggers::Stages,
     ledger: Ledger,
     views: views::Views,
@@ -203,6 +218,14 @@ impl Cluster {
                 queue.push(until, Event::Action { index, begins: false });
             }
         }
+        for host in 0..scenario.members_len() {
+            if plan.guards.has_agent_tokens {
+                queue.push(SECOND, Event::Provision(host));
+            }
+            if plan.guards.certificate_lifetime.is_some() {
+                queue.push(SECOND / 2, Event::CertificateTick(host));
+            }
+        }
         Box::new(Self {
             key,
             queue,
@@ -216,6 +239,7 @@ impl Cluster {
             images: BTreeMap::new(),
             late_frames: wire::LateFrames::default(),
             originals: strays::Originals::default(),
+            signings: certificates::Signings::default(),
             aimed: BTreeMap::new(),
             ledger: Ledger::new(scenario, &plan),
             views: views::Views::default(),
@@ -245,6 +269,10 @@ impl Cluster {
             Event::Egress(host) => self.give(host, host::Task::Egress),
             Event::Batch { host, action } => self.run_batch(host, action),
             Event::Strike { fault, host } => self.begin_aimed(fault, host),
+            Event::AskReady { host, action } => self.ask_ready(host, action),
+            Event::Provision(host) => self.provision(host),
+            Event::CertificateTick(host) => self.tick_certificates(host),
+            Event::Certificate(host, step) => self.give(host, host::Task::Certificate(step)),
             Event::Client(client, timer) => self.ring(client, timer),
             Event::Action { index, begins } => self.act(index, begins, context),
             Event::Operator { index, attempt } => self.attempt(index, attempt),

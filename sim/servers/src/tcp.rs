@@ -402,6 +402,10 @@ impl Links {
         self.open.get(&link).is_some_and(|it| it.greeting.is_none())
     }
 
+    pub(super) fn dialled_address(&self, link: u32) -> Option<SocketAddr> {
+        self.open.get(&link).map(|it| it.to)
+    }
+
     /// The agent's name for this end.
     pub(super) fn id(&self, link: u32, side: u8) -> Option<LinkId> {
         self.end(link, side)?.id

@@ -10,7 +10,6 @@ mod arrivals;
 mod audit;
 #[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod browser;
-mod checkpoints;
 mod ci;
 mod cli;
 mod clusters;

@@ -53,7 +53,7 @@ fn the_shipped_agent_breaks_nothing_and_every_server_invariant_is_put_to_the_tes
 }
 
 /// These capsules take seconds each, so only a campaign runs them.
-const SLOW: [&str; 12] = [
+const SLOW: [&str; 13] = [
     "copied_volumes_wait_for_each_other.toml",
     "down_policy_allow_ends_at_the_leader.toml",
     "follower_of_the_primary_cannot_check_a_token.toml",
@@ -61,6 +61,7 @@ const SLOW: [&str; 12] = [
     "new_leader_waits_for_its_own_token_lookup.toml",
     "originals_boot_before_the_clients_have_followed.toml",
     "originals_boot_before_the_move_is_over.toml",
+    "push_pull_skips_in_place_of_a_pending_join.toml",
     "restarted_member_stays_leaving.toml",
     "rolled_back_server_answers_from_its_own_state.toml",
     "rolled_back_server_lowers_the_floor_of_stale_reads.toml",

@@ -14,7 +14,7 @@ const ORDERS: [(&str, &str); 6] = [
         "uwasa_core",
         "time,timers,rng,math,ids,idmap,config,keyring,tags,text,command,event,trace,stats,coordinate,\
          duration,snapshot,retry,unpack,collections,encoding,paged \
-         msg wire sampler note pool queue layer swim serf io node why recording internal compat",
+         msg wire sampler note pool queue layer swim serf io node why recording sweeps internal compat",
     ),
     (
         "uwasa_catalog",

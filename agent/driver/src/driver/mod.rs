@@ -9,7 +9,6 @@
 mod disk;
 mod embedded;
 mod flight;
-mod forget;
 mod keys;
 mod mass_failure;
 mod messages;
@@ -39,6 +38,7 @@ use tokio::sync::{mpsc, watch};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::event::{Event, EventMember};
+use uwasa_core::internal::Sweeps;
 use uwasa_core::internal::transfer_to;
 use uwasa_core::io::{Cx, Input, Message, OpId, Outbox, Output, QueryId, StreamAction};
 use uwasa_core::keyring::Keyring;
@@ -160,7 +160,7 @@ pub fn start_with(start: Start, listener: Option<Box<dyn Listener>>) -> io::Resu
         unanswered: Vec::new(),
         flight: None,
         behind: false,
-        sweeps: forget::Sweeps::new(&handle.config),
+        sweeps: Sweeps::new(&handle.config),
         queues_due: Instant::ZERO + notes::QUEUE_INTERVAL,
         subscribers: Vec::new(),
         listener,
@@ -226,7 +226,7 @@ struct Driver {
     flight: Option<Box<Flight>>,
     /// The last turn left datagrams in the socket.
     behind: bool,
-    sweeps: forget::Sweeps,
+    sweeps: Sweeps,
     /// When the depths of the queues are sampled next.
     queues_due: Instant,
     subscribers: Vec<Subscriber>,
@@ -376,6 +376,14 @@ impl Driver {
             histogram!("memberlist.gossip").record(milliseconds(spent));
         }
         flow
+    }
+
+    fn sweep_pool(&mut self) {
+        let (recorder, origin) = (self.flight.as_mut().map(|it| &mut it.recorder), self.origin);
+        let now = || Instant::ZERO + origin.elapsed();
+        if self.sweeps.run((&self.node, &mut self.pool), &mut self.evidence, recorder, now) {
+            self.unanswered.retain(|id| self.node.member(*id, &self.pool).is_some());
+        }
     }
 
     fn now(&self) -> Instant {

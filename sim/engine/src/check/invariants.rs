@@ -4,6 +4,7 @@ mod ack_identity;
 mod bounds;
 mod calm;
 mod causes;
+mod checkpoints;
 mod clusters_apart;
 mod convergence;
 mod delivery;
@@ -47,6 +48,7 @@ pub(super) fn checker(name: &str, scenario: &Datacenter) -> Box<dyn GossipChecke
         "dissemination" => Box::<dissemination::Checker>::default(),
         "calm" => Box::new(calm::Checker::new(scenario)),
         "drained" => Box::<drained::Checker>::default(),
+        "checkpoints" => Box::<checkpoints::Checker>::default(),
         "protocol" => Box::<model::Checker>::default(),
         _ => unreachable!("the invariant {name} has no checker"),
     }

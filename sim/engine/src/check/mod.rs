@@ -234,7 +234,12 @@ trait GossipChecker: Send {
     /// Observes a fact.
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, stage: Stage<'_>, finding: &mut Finding);
 
-    /// Observes what passes between a node and its driver. Only the model gets that.
+    /// Whether it needs [`Self::observe_io`].
+    fn wants_io(&self) -> bool {
+        false
+    }
+
+    /// Observes what passes between a node and its driver, on the hosts that the model follows.
     fn observe_io(
         &mut self,
         _moment: Moment,
@@ -287,6 +292,8 @@ pub fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
         Scope::Gossip | Scope::Pairs => true,
         Scope::Cuts => datacenter.has_cuts(),
         Scope::Strangers => datacenter.has_strangers(),
+        Scope::Buggified => is_buggified(datacenter),
+        Scope::With(feature) => datacenter.servers().is_some_and(|it| feature.is_in(it)),
         Scope::Cluster => datacenter.is_wan || datacenter.servers().is_some(),
         Scope::Api => datacenter.servers().is_some_and(|it| !it.api.is_empty()),
         Scope::Acl => datacenter.has_token_clients,
@@ -294,6 +301,11 @@ pub fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
         Scope::Wan => datacenter.is_wan,
     };
     INVARIANTS.iter().filter(|it| applies(it.scope)).map(|it| it.name).collect()
+}
+
+/// A copy of a node cannot take the sampled bytes of a large world.
+fn is_buggified(datacenter: &Datacenter) -> bool {
+    (datacenter.buggify || datacenter.buggify_driver) && !datacenter.samples_bytes()
 }
 
 /// What an invariant states, in one sentence; empty for an unknown name.
@@ -338,7 +350,9 @@ pub struct Invariants {
     /// For hosts outside the sample and in it, and for each kind of fact: the positions of its checkers in `gossip`.
     by_kind: [[Vec<usize>; KINDS]; 2],
     phase: Phase,
-    /// The hosts that the model follows. It is the last of `gossip`.
+    /// The positions in `gossip` of the checkers that want inputs and outputs.
+    tapping: Vec<usize>,
+    /// The hosts that the model follows.
     modelled: Vec<NodeIndex>,
     /// The invariants that apply and have no checker, with the reason.
     off: Vec<(&'static str, &'static str)>,
@@ -374,6 +388,7 @@ impl Invariants {
                 Scope::Gossip | Scope::Pairs => true,
                 Scope::Cuts => datacenter.has_cuts(),
                 Scope::Strangers => datacenter.has_strangers(),
+                Scope::Buggified => is_buggified(datacenter),
                 _ => false,
             };
             applies.then(|| invariants::checker(name, datacenter))
@@ -391,7 +406,8 @@ impl Invariants {
                 .then_some((it.name, excuses::UNCHECKED))
         });
         let phase = Phase::new(datacenter);
-        Self { off: off.collect(), gossip, servers, by_kind, phase, modelled: Vec::new() }
+        let tapping = (0..gossip.len()).filter(|it| gossip[*it].checker.wants_io()).collect();
+        Self { off: off.collect(), gossip, servers, by_kind, phase, tapping, modelled: Vec::new() }
     }
 
     pub(crate) fn modelled(&self) -> &[NodeIndex] {
@@ -399,7 +415,8 @@ impl Invariants {
     }
 
     pub(crate) fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
-        if let Some(Active { checker, finding, .. }) = self.gossip.last_mut() {
+        for &index in &self.tapping {
+            let Active { checker, finding, .. } = &mut self.gossip[index];
             checker.observe_io(moment, io, Stage { scene: world, phase: &self.phase }, finding);
         }
     }

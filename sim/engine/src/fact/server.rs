@@ -322,6 +322,24 @@ pub enum ServerFact {
     /// What the checkers of views observe.
     #[doc(hidden)]
     View(super::ViewFact),
+    #[doc(hidden)]
+    Charged(super::guard::Charge),
+    #[doc(hidden)]
+    Certificate(super::guard::CertificateFact),
+    #[doc(hidden)]
+    State(super::guard::StateFact),
+    /// The token of an instance, or else of its agent, gains or loses its rights, at the first server that applies it.
+    #[doc(hidden)]
+    OwnToken { host: NodeIndex, service: Option<u32>, is_valid: bool },
+    /// This server answers whether it is ready.
+    #[doc(hidden)]
+    Ready(bool),
+    /// An operator asks the leader to remove this server from the Raft configuration.
+    #[doc(hidden)]
+    RemovalAsked,
+    /// An operator confirms the move of this running server.
+    #[doc(hidden)]
+    MoveConfirmed,
     /// A request of an `api` client is over.
     #[doc(hidden)]
     Api(std::sync::Arc<super::api::ApiCall>),

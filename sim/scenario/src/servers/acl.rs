@@ -63,7 +63,11 @@ impl Servers {
 }
 
 /// Reads the table. What is wrong in it keeps its default.
-pub(super) fn read(field: &Field<'_>, servers: &Servers, problems: &mut Problems<'_>) -> AclPlan {
+pub(super) fn read(
+    field: &Field<'_>,
+    servers: &mut Servers,
+    problems: &mut Problems<'_>,
+) -> AclPlan {
     let mut plan = AclPlan::default();
     let Some(mut table) =
         field.table("a table such as { down_policy = \"extend-cache\" }", problems)
@@ -77,6 +81,7 @@ pub(super) fn read(field: &Field<'_>, servers: &Servers, problems: &mut Problems
     let mut switch = |key| table.field(key)?.boolean(problems);
     plan.has_key_list = switch("enable_key_list_policy").unwrap_or(plan.has_key_list);
     plan.replicates_tokens = switch("enable_token_replication").unwrap_or(plan.replicates_tokens);
+    servers.guards.has_agent_tokens = switch("agent_tokens") == Some(true);
     match (table.field("primary_datacenter"), &servers.federation) {
         (Some(field), Some(federation)) => {
             let names: Vec<_> = federation.names.iter().map(String::as_str).zip(0..).collect();

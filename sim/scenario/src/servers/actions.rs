@@ -11,7 +11,7 @@ use crate::select::Names;
 use crate::{Fault, Nanos, NodeIndex, format_duration};
 
 /// The `[[fault]]` keys that become actions.
-pub(crate) const FAULTS: [&str; 20] = [
+pub(crate) const FAULTS: [&str; 22] = [
     "hang_disk",
     "fill_disk",
     "zero_disk",
@@ -32,11 +32,13 @@ pub(crate) const FAULTS: [&str; 20] = [
     "maintenance",
     "drift_catalog",
     "slow_download",
+    "diverge",
+    "revoke_token",
 ];
 /// The `[[fault]]` keys that become restarts.
 pub(super) const RESTARTS: [&str; 2] = ["add_server", "replace_server"];
 /// The `[[work]]` keys that become actions.
-pub const OPERATIONS: [&str; 9] = [
+pub const OPERATIONS: [&str; 14] = [
     "remove_server",
     "terminate",
     "backup",
@@ -46,6 +48,11 @@ pub const OPERATIONS: [&str; 9] = [
     "register",
     "deregister",
     "reload",
+    "remove_peer",
+    "confirm_move",
+    "verify",
+    "ready",
+    "replace_ca",
 ];
 
 const FAILURES: [(&str, Failure); 3] =
@@ -116,11 +123,10 @@ fn action(
         if super::local::KEYS.contains(&key) {
             return super::local::read(key, &field, &mut table, around, servers, problems);
         }
+        if matches!(key, "revoke_token" | "replace_ca") {
+            return super::guards::read_action(key, &field, &mut table, around, servers, problems);
+        }
         let kind = match key {
-            "hang_disk" => ActionKind::HangDisk,
-            "fill_disk" => ActionKind::FillDisk,
-            "zero_disk" => ActionKind::ZeroDisk,
-            "truncate_disk" => ActionKind::TruncateDisk,
             "tear_disk" => match table.field("replacing").and_then(|it| it.boolean(problems)) {
                 Some(true) => ActionKind::TearReplacement,
                 Some(false) | None => ActionKind::TearDisk,

@@ -63,6 +63,7 @@ pub(super) fn read(
             dns(&field, it, &mut servers.views, problems);
         }
         servers.views.read_agent(&mut table, problems);
+        servers.guards.read_agent(&mut table, problems);
         it.checks = table.field("checks").and_then(|it| checks(&it, problems)).unwrap_or_default();
         let services = table.field("services");
         configured =
@@ -74,6 +75,7 @@ pub(super) fn read(
         around,
         names: BTreeSet::new(),
         unfiled: BTreeSet::new(),
+        with_tokens: BTreeSet::new(),
         instances: 0,
         next_host: 0,
     };
@@ -87,7 +89,7 @@ pub(super) fn read(
     for block in &configured {
         servers.services.extend(reader.services(block, problems).unwrap_or_default());
     }
-    servers.unfiled = reader.unfiled;
+    (servers.unfiled, servers.guards.services_with_tokens) = (reader.unfiled, reader.with_tokens);
     ttl_min
 }
 
@@ -143,6 +145,7 @@ struct Reader<'a> {
     around: &'a Around<'a>,
     names: BTreeSet<String>,
     unfiled: BTreeSet<String>,
+    with_tokens: BTreeSet<String>,
     instances: u64,
     /// Where the next service with `instances` begins in its list of hosts.
     next_host: usize,
@@ -169,6 +172,7 @@ impl Reader<'_> {
         let each = table.field("instances").map_or(Some(most), |it| it.integer(1, most, problems));
         let checks = table.field("check").map_or(Some(vec![CHECK]), |it| checks(&it, problems));
         let is_unfiled = table.field("file").and_then(|it| it.boolean(problems)) == Some(false);
+        let has_token = table.field("token").and_then(|it| it.boolean(problems)) == Some(true);
         table.finish(&[("nodes", "write `on`"), ("checks", "`check` takes a list too")], problems);
         let (name, hosts, each, checks) = (name?, hosts?, each?, checks?);
         self.instances += each * count.unwrap_or(Some(1))?;
@@ -195,6 +199,7 @@ impl Reader<'_> {
             let mut on: Vec<_> = turns.map(|turn| hosts[turn % hosts.len()]).collect();
             on.order();
             self.unfiled.extend(is_unfiled.then(|| name.clone()));
+            self.with_tokens.extend(has_token.then(|| name.clone()));
             services.push(Service { name, on, checks: checks.clone() });
         }
         Some(services)

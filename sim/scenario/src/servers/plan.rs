@@ -273,6 +273,27 @@ pub enum ActionKind {
     /// `recover` with `restart = false`: only the file is created.
     #[doc(hidden)]
     RequestRecovery,
+    /// `confirm_move`: the operator declares that the original of a moved server is gone.
+    #[doc(hidden)]
+    ConfirmMove,
+    /// `remove_peer`: the leader is asked to remove the server from the Raft configuration.
+    #[doc(hidden)]
+    RemovePeer,
+    /// `diverge`: the server's state store gets a key that is not in the log.
+    #[doc(hidden)]
+    Diverge,
+    /// `verify`: the server is asked for a comparison of the states.
+    #[doc(hidden)]
+    Verify,
+    /// `ready`: the server is asked once a second whether it is ready.
+    #[doc(hidden)]
+    AskReady,
+    /// `revoke_token`: the token of the instance of this service, or else that of the agent, has no rights.
+    #[doc(hidden)]
+    RevokeToken(Option<u32>),
+    /// `replace_ca`: the agent is asked to delete the CA of `auto_encrypt`.
+    #[doc(hidden)]
+    ReplaceCa,
 }
 
 impl ActionKind {
@@ -306,6 +327,11 @@ impl ActionKind {
                 | Self::TransferLeader
                 | Self::Recover
                 | Self::RequestRecovery
+                | Self::ConfirmMove
+                | Self::RemovePeer
+                | Self::Verify
+                | Self::AskReady
+                | Self::ReplaceCa
         )
     }
 
@@ -327,6 +353,8 @@ impl ActionKind {
                 | Self::Firewall
                 | Self::SlowDownload
                 | Self::RollBackDisk
+                | Self::AskReady
+                | Self::RevokeToken(_)
         )
     }
 }

@@ -74,7 +74,7 @@ pub(crate) fn read(
     let (operations, groups): (Vec<_>, Vec<_>) =
         work.into_iter().partition(|block| block.has_one_of(&actions::OPERATIONS));
     servers.federation = federation.cloned();
-    servers.acl = acl.map(|field| super::acl::read(&field, &servers, problems));
+    servers.acl = acl.map(|field| super::acl::read(&field, &mut servers, problems));
     for block in &groups {
         if block.has_one_of(&remote::KEYS) {
             remote::read(block, &around, &mut servers, problems);
@@ -93,6 +93,7 @@ pub(crate) fn read(
     actions::read(&broken, &operations, &around, &mut servers, problems);
     actions::link_faults(faults, &restarts, &around, &mut servers, problems);
     super::hazards::check_levels(&field, &servers, problems);
+    super::guards::check(&field, &around, &servers, problems);
     servers
         .aimed_faults
         .extend(aimed.iter().filter_map(|it| super::triggers::read(it, faults, problems)));
@@ -133,6 +134,8 @@ fn plain(count: u32) -> Servers {
         unfiled: Default::default(),
         cached: Vec::new(),
         views: super::ViewPlan::default(),
+        guards: super::Guards::default(),
+        sweep_every: None,
         logins: Vec::new(),
         traffic_bounds: Vec::new(),
         api: Vec::new(),
@@ -190,6 +193,7 @@ fn servers(field: &Field<'_>, names: &Names, problems: &mut Problems<'_>) -> Opt
         if let Some(field) = table.field("snapshot_every") {
             it.snapshot_every = field.integer(10, 1_000_000, problems).unwrap_or(SNAPSHOT_EVERY);
         }
+        it.sweep_every = table.field("sweep_every").and_then(|it| it.positive(problems));
         if let Some(field) = table.field("allow") {
             it.allowed = super::policy::allowed(&field, problems);
         }

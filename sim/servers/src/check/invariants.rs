@@ -6,7 +6,9 @@ mod assertions;
 mod at_most_once;
 mod blocking_queries;
 mod catalog_converges;
+mod certificates;
 mod check_status;
+mod divergence;
 mod durability;
 mod fails_fast;
 mod indexes;
@@ -17,6 +19,8 @@ mod one_cluster;
 mod one_holder;
 mod one_leader;
 mod progress;
+mod rate_limits;
+mod readiness;
 mod replicas_equal;
 mod replication;
 mod restarts;
@@ -25,6 +29,7 @@ mod rights;
 mod service_answers;
 mod views;
 mod wan_recovers;
+mod withdrawal;
 
 use super::api::Aspect;
 use super::server::ClusterChecker;
@@ -51,6 +56,11 @@ pub(super) fn of_cluster(name: &str) -> Box<dyn ClusterChecker> {
         "leadership" => Box::<leadership::Checker>::default(),
         "replication" => Box::<replication::Checker>::default(),
         "membership" => Box::<membership::Checker>::default(),
+        "rate_limits" => Box::<rate_limits::Checker>::default(),
+        "withdrawal" => Box::<withdrawal::Checker>::default(),
+        "certificates" => Box::<certificates::Checker>::default(),
+        "divergence" => Box::<divergence::Checker>::default(),
+        "readiness" => Box::<readiness::Checker>::default(),
         "revocation" => Box::new(rights::Checker::of_revocation()),
         "rights" => Box::<rights::Checker>::default(),
         _ => unreachable!("the invariant {name} has no checker"),

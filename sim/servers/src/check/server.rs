@@ -70,7 +70,8 @@ impl Checkers {
         let all = activate(wanted, |name, scope| match scope {
             Scope::Api => api.as_ref().map(|it| it.checker(invariants::of_api(name))),
             Scope::Acl if truth.plan.tokens.is_empty() => None,
-            Scope::Cluster | Scope::Acl => Some(invariants::of_cluster(name)),
+            Scope::With(feature) if !feature.is_in(&truth.plan) => None,
+            Scope::Cluster | Scope::Acl | Scope::With(_) => Some(invariants::of_cluster(name)),
             _ => None,
         });
         Some(Self { truth, all, next_tick: 0 })

@@ -64,6 +64,8 @@ pub(super) struct Tokens {
     pub(super) deleting: Option<(u32, Nanos)>,
     /// The flags and tokens of those that have reached it after the token was deleted.
     pub(super) late: BTreeSet<(u64, u32)>,
+    /// The cluster, the restore and the ACL index at which the tokens of agents were last looked at.
+    pub(super) version: Option<(Option<u64>, Option<u64>, u64)>,
 }
 
 impl Tokens {

@@ -145,11 +145,7 @@ impl Cluster {
             ActionKind::StrayClone(clone) => self.clone_to_stray(host, clone),
             ActionKind::MoveCopy(to) => self.move_copy(host, to),
             ActionKind::RequestRecovery => self.request_recovery(host),
-            ActionKind::CopyDisk => {
-                it.disk.files.mark_copied();
-                it.disk.has_moved = true;
-                self.facts.emit(host, ServerFact::DiskCopied);
-            }
+            ActionKind::CopyDisk => self.copy_disk(host),
             ActionKind::MoveDisk(to) => self.move_disk(host, to),
             ActionKind::RollBackDisk => self.roll_back_disk(host, index, begins),
             ActionKind::Reconfigure(overrides) => self.reconfigure(host, overrides),
@@ -162,14 +158,16 @@ impl Cluster {
             ActionKind::ZeroDisk => self.damage_disk(host, DiskDamage::Zeroed),
             ActionKind::TruncateDisk => self.damage_disk(host, DiskDamage::Truncated),
             ActionKind::FailService { service, how } => {
-                let Some(instance) = it.instances.iter_mut().find(|it| it.service == service)
-                else {
-                    return;
-                };
-                instance.failures.retain(|(action, _)| *action != index);
-                instance.failures.extend(begins.then_some((index, how)));
-                self.follow_instances(host);
+                self.fail_service(host, service, index, begins.then_some(how));
             }
+            ActionKind::RevokeToken(owner) => self.revoke_token(host, index, owner, begins),
+            ActionKind::AskReady if begins => self.ask_ready(host, index),
+            ActionKind::AskReady => {}
+            ActionKind::Verify => self.verify(host),
+            ActionKind::RemovePeer => self.remove_peer(host),
+            ActionKind::ReplaceCa => self.replace_ca(host),
+            ActionKind::ConfirmMove => self.confirm_move(host),
+            ActionKind::Diverge => self.give(host, super::host::Task::Diverge),
             ActionKind::Edit(edit) => self.give(host, super::host::Task::Edit(edit, begins)),
             ActionKind::RemoveServer if it.process.is_none() => {
                 self.effects.push(Effect::ForceLeave(host))

@@ -3,7 +3,9 @@
 use uwasa_catalog::agent::{ClusterError, Response};
 use uwasa_catalog::api::{Operation, Operator, Request};
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
-use uwasa_catalog::storage::{Files as _, MemoryFiles, RECOVER, StorageError, last_entry};
+use uwasa_catalog::storage::{
+    Files as _, MOVED, MOVED_NOW, MemoryFiles, RECOVER, StorageError, last_entry,
+};
 use uwasa_sim_engine::fact::{DiskDamage, ServerFact};
 use uwasa_sim_engine::world::application::Effect;
 use uwasa_sim_scenario::{ActionKind, Damage, Nanos, NodeIndex, Overrides, Trigger};
@@ -33,6 +35,7 @@ impl Cluster {
                     | ActionKind::RequestRecovery
                     | ActionKind::RollBackDisk
                     | ActionKind::CopyDisk
+                    | ActionKind::ConfirmMove
             );
         let moves = matches!(kind, ActionKind::MoveDisk(_) | ActionKind::MoveCopy(_));
         let needs_spare = moves || matches!(kind, ActionKind::StrayClone(_));
@@ -45,6 +48,8 @@ impl Cluster {
             Some("would replace the disk of a server")
         } else if needs_data && (!it.is_server || is_empty()) {
             Some("has no data of a server")
+        } else if kind == ActionKind::RemovePeer && self.leader().is_none() {
+            Some("cannot be removed without a leader")
         } else if kind != ActionKind::TransferLeader {
             None
         } else if self.leader().is_none_or(|leader| leader == host) {
@@ -72,6 +77,21 @@ impl Cluster {
         self.facts.emit(to, ServerFact::Configured { is_server: true });
         self.facts.emit(to, ServerFact::DiskMoved { from });
         self.effects.push(Effect::Restart(to));
+    }
+
+    pub(super) fn copy_disk(&mut self, host: NodeIndex) {
+        let disk = &mut self.hosts[host as usize].disk;
+        disk.files.mark_copied();
+        disk.has_moved = true;
+        self.facts.emit(host, ServerFact::DiskCopied);
+    }
+
+    /// The command counts only for the process that runs now. It fails on a full disk.
+    pub(super) fn confirm_move(&mut self, host: NodeIndex) {
+        let it = &self.hosts[host as usize];
+        if it.disk.files.replace(MOVED, MOVED_NOW).is_ok() && it.server().is_some() {
+            self.facts.emit(host, ServerFact::MoveConfirmed);
+        }
     }
 
     pub(super) fn roll_back_disk(&mut self, host: NodeIndex, action: u32, begins: bool) {

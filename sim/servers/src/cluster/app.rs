@@ -370,7 +370,10 @@ impl Cluster {
             Caller::Client { client, slot, ticket } => {
                 self.clients[client as usize].slots[slot as usize].ticket == ticket
             }
-            Caller::Transfer { .. } => true,
+            Caller::Transfer { .. }
+            | Caller::Command(_)
+            | Caller::Provision
+            | Caller::Certificate(_) => true,
             Caller::Operator { index, attempt } => {
                 self.operators[index as usize].attempt == attempt
             }

@@ -24,17 +24,24 @@ impl Cluster {
         (host.server().is_some() && self.plan.token_ttl().is_none() && self.gateway.is_none())
             .then_some(())?;
         let Process { agent, dns_cache, .. } = host.process.as_deref_mut()?;
-        let store = agent.view().admits(asked.staleness, || now).then(|| &*agent.view().store)?;
+        // Above the rate limit, the agent takes the query and refuses it.
+        let (view, meter) = (agent.view(), agent.meter());
+        let is_fresh = view.admits(asked.staleness, || now) && !meter.refuses_reads(|| now);
+        let store = is_fresh.then_some(&*view.store)?;
+        let counted = |answer: Vec<u8>| {
+            meter.answered_dns(store, None, answer.len(), || now);
+            Some(answer)
+        };
         let DnsQuestion { question, settings, by_datagram, .. } = asked;
         if let Some(answer) = dns_cache.get(store, question, &mut host.rng) {
-            return Some(answer);
+            return counted(answer);
         }
         let request = Message::from_vec(question).ok()?;
         let context = QueryContext { by_datagram: *by_datagram, at: 0 };
         let (view, source) = ((store, &Authorizer::default()), Source::new(&asked.agent, None));
         let outcome = answer_as(view, settings, &request, context, source, &mut host.rng)?;
         let Outcome::Answer(reply) = outcome else { return None };
-        Some(dns_cache.encode(store, (question, &request), reply, settings, context))
+        counted(dns_cache.encode(store, (question, &request), reply, settings, context))
     }
 
     /// `None`: the agent must run the request. With ACLs it always does, because it resolves the token.
@@ -51,16 +58,11 @@ impl Cluster {
         let RpcRequest::Api(request) = request else { return None };
         let Operation::Read(read) = &request.operation else { return None };
         let host = &self.hosts[host as usize];
-        let (view, datacenter) = (host.server()?.view(), &host.context.datacenter);
+        let (agent, datacenter) = (host.server()?, &host.context.datacenter);
+        let view = agent.view();
         (request.stays_in(datacenter) && self.plan.token_ttl().is_none()).then_some(())?;
         let meta = view.answers_at_once(read, now)?;
-        Some(
-            RpcResponse::Api(read.answer(
-                &view.store,
-                Format::new(datacenter, request.pretty),
-                meta,
-            ))
-            .into(),
-        )
+        let answer = || read.answer(&view.store, Format::new(datacenter, request.pretty), meta);
+        Some(RpcResponse::Api(agent.meter().read(read, Authorizer::open(), || now, answer)).into())
     }
 }

@@ -4,23 +4,30 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use uwasa_catalog::agent::{Agent, Input, LinkId, Member, MemberStatus, Output, RequestId};
+use uwasa_catalog::agent::{
+    Agent, AgentTokens, ClusterError, Input, LinkId, Member, MemberStatus, Output, RequestId,
+    Response,
+};
 use uwasa_catalog::api::RequestContext;
 use uwasa_catalog::entry::Coordinate;
 use uwasa_catalog::local::{Item, Job, OUTPUT_MAX, Record};
 use uwasa_catalog::rpc::{Message, RpcRequest};
 use uwasa_core::rng::Rng;
 use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::guard::Charge;
 use uwasa_sim_engine::fact::{Health, HostState};
 use uwasa_sim_engine::world::application::Effect;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Overrides, Servers, Trigger};
 
 use super::super::tcp::Readable;
 use super::app::{Slot, cached};
+use super::certificates::{self, Tls, Waiter};
+use super::commands::Command;
 use super::disk::Disk;
 use super::gateway::{Inbound, Outbound};
 use super::local::LocalState;
 use super::observe::Reported;
+use super::own_tokens::OwnTokens;
 use super::service::Instance;
 use super::wall_clock::WallClock;
 use super::{Cluster, Context, Event, MILLISECOND};
@@ -32,11 +39,25 @@ const DATACENTER: &str = "dc1";
 #[derive(Clone, Copy)]
 pub(super) enum Caller {
     /// An application, as long as the ticket of its slot is this one.
-    Client { client: u32, slot: Slot, ticket: u64 },
+    Client {
+        client: u32,
+        slot: Slot,
+        ticket: u64,
+    },
     /// A backup or restore, as long as it is at this attempt.
-    Operator { index: u32, attempt: u32 },
+    Operator {
+        index: u32,
+        attempt: u32,
+    },
     /// A leadership transfer.
-    Transfer { to: NodeIndex, began: Nanos },
+    Transfer {
+        to: NodeIndex,
+        began: Nanos,
+    },
+    Command(Command),
+    /// The tool that keeps the tokens of the host.
+    Provision,
+    Certificate(Waiter),
 }
 
 /// Work for an agent's process.
@@ -63,6 +84,10 @@ pub(super) enum Task {
     Finish(Box<Job>, Health),
     /// An update of a TTL check.
     Report(String, Health),
+    SetTokens(AgentTokens),
+    /// Its state store is damaged.
+    Diverge,
+    Certificate(certificates::Step),
 }
 
 impl Task {
@@ -99,10 +124,17 @@ pub(super) struct Process {
     /// The revision of the local state that was last reported.
     pub(super) revision: Option<u64>,
     pub(super) reported: Reported,
+    /// With rate limits: the request that the agent is taking.
+    pub(super) arrival: Option<Charge>,
+    pub(super) is_provisioning: bool,
+    /// `None` without `auto_encrypt`.
+    pub(super) tls: Option<Box<Tls>>,
+    /// Its dials whose certificate the server at this address has refused.
+    pub(super) refused: BTreeMap<LinkId, SocketAddr>,
 }
 
 impl Process {
-    pub(super) fn new(agent: Agent) -> Box<Self> {
+    pub(super) fn new(agent: Agent, plan: &Servers) -> Box<Self> {
         Box::new(Self {
             agent,
             dns_cache: Default::default(),
@@ -121,6 +153,10 @@ impl Process {
             exit_after: 0,
             revision: None,
             reported: Reported::default(),
+            arrival: None,
+            is_provisioning: false,
+            tls: plan.guards.certificate_lifetime.map(|_| Box::default()),
+            refused: BTreeMap::new(),
         })
     }
 }
@@ -156,6 +192,9 @@ pub(super) struct Host {
     pub(super) instances: Vec<Instance>,
     pub(super) clients: Vec<u32>,
     pub(super) wall_clock: WallClock,
+    pub(super) tokens: OwnTokens,
+    /// What was last reported of its certificate.
+    pub(super) lacks_certificate: bool,
     pub(super) reaches_quorum: bool,
     /// The other servers to which it was last reported unable to send.
     pub(super) cut_off: Vec<NodeIndex>,
@@ -204,6 +243,8 @@ impl Host {
             instances: Vec::new(),
             clients: Vec::new(),
             wall_clock: WallClock::new(plan),
+            tokens: OwnTokens::default(),
+            lacks_certificate: false,
             reaches_quorum: false,
             cut_off: Vec::new(),
             rng,
@@ -332,23 +373,10 @@ impl Cluster {
             }
             Task::Read(readable) => self.read(host, readable, context),
             Task::ReadWan(inbound) => self.read_wan(host, inbound, now),
-            Task::Submit(caller, request) => {
-                let policy = cached::policy(&request, &self.plan);
-                if let Caller::Client { client, slot, .. } = caller
-                    && self.is_awaited(caller)
-                    && (policy.is_none() || matches!(*request, RpcRequest::Dns(_)))
-                    && let Some(response) = self.read_at_once(host, &request, now)
-                {
-                    return self.respond(client, slot, Ok(response));
-                }
-                if self.is_awaited(caller)
-                    && let Some(process) = self.process(host)
-                {
-                    let id = process.agent.submit_cached(request.into(), policy, now);
-                    process.callers.insert(id, caller);
-                    self.submitted(caller, id);
-                }
-            }
+            Task::Submit(caller, request) => self.take_request(host, caller, request, context),
+            Task::Diverge => process.agent.diverge(),
+            Task::SetTokens(tokens) => process.agent.set_tokens(tokens, now),
+            Task::Certificate(step) => self.run_certificate(host, step, context),
             Task::Edit(edit, begins) => self.edit(host, edit, begins, context),
             Task::Finish(job, health) => process.agent.with_local(now, |local| {
                 local.finish(&job, super::service::status(health), String::new(), now);
@@ -360,6 +388,55 @@ impl Cluster {
         }
     }
 
+    fn take_request(
+        &mut self,
+        host: NodeIndex,
+        caller: Caller,
+        request: Box<RpcRequest>,
+        context: &Context<'_>,
+    ) {
+        if !self.is_awaited(caller) {
+            return;
+        }
+        let (policy, now) = (cached::policy(&request, &self.plan), context.local(host));
+        self.note_arrival(host, &request, context);
+        if let Caller::Client { client, slot, .. } = caller
+            && (policy.is_none() || matches!(*request, RpcRequest::Dns(_)))
+            && let Some(response) = self.read_at_once(host, &request, now)
+        {
+            self.note_response(host, &response, context);
+            self.respond(client, slot, Ok(response));
+        } else if let Some(process) = self.process(host) {
+            let id = process.agent.submit_cached(request.into(), policy, now);
+            process.callers.insert(id, caller);
+            self.submitted(caller, id);
+        }
+    }
+
+    fn finish_request(
+        &mut self,
+        host: NodeIndex,
+        id: RequestId,
+        result: Result<Response, ClusterError>,
+        context: &mut Context<'_>,
+    ) {
+        let Some(process) = self.process(host) else { return };
+        match process.callers.remove(&id) {
+            Some(Caller::Client { client, slot, .. }) => self.respond(client, slot, result),
+            Some(Caller::Operator { index, attempt }) => {
+                self.continue_attempt(host, index, attempt, result);
+            }
+            Some(Caller::Transfer { to, began }) => self.end_transfer(host, to, began, result),
+            Some(Caller::Command(command)) => self.end_command(host, command, result),
+            Some(Caller::Provision) => process.is_provisioning = false,
+            Some(Caller::Certificate(Waiter::Root)) => self.on_root(host, result, context),
+            Some(Caller::Certificate(Waiter::Signer(number))) => {
+                self.on_signer_lookup(number, result, context);
+            }
+            None => self.end_edit(host, id, context),
+        }
+    }
+
     /// Reports what an input has changed, and then carries out what the agent asks for.
     pub(super) fn drain(&mut self, host: NodeIndex, context: &mut Context<'_>) {
         let holders = self.observe(host, context);
@@ -367,8 +444,10 @@ impl Cluster {
         while let Some(output) = self.process(host).and_then(|it| it.agent.next_output()) {
             #[cfg(test)]
             let Some(output) = self.intercept(host, output) else { continue };
+            self.note_output(host, &output, context);
             self.carry_out(host, output, context);
         }
+        self.end_arrival(host);
         self.flush_egress(host, context);
         // After the outputs, because these tell why a session has ended.
         if holders {
@@ -403,14 +482,7 @@ impl Cluster {
                 }
                 self.flush_egress(host, context);
             }
-            Output::Done(id, result) => match process.callers.remove(&id) {
-                Some(Caller::Client { client, slot, .. }) => self.respond(client, slot, result),
-                Some(Caller::Operator { index, attempt }) => {
-                    self.continue_attempt(host, index, attempt, result);
-                }
-                Some(Caller::Transfer { to, began }) => self.end_transfer(host, to, began, result),
-                None => self.end_edit(host, id, context),
-            },
+            Output::Done(id, result) => self.finish_request(host, id, result, context),
             Output::Check(job) => self.run_check(host, job, context),
             Output::Disk(job) => self.queue_job(host, job, context),
             Output::ReadMembers => {

@@ -77,6 +77,8 @@ pub(super) struct Ledger {
     /// The position of the datacenter, if there are several.
     datacenter: Option<usize>,
     pub(super) tokens: super::acl::Tokens,
+    /// The id of the CA in `committed`.
+    pub(super) ca: Option<u128>,
 }
 
 /// The content of a key, for [`Version`].

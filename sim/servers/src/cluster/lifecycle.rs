@@ -7,6 +7,7 @@ use std::time::Duration;
 use uuid::Builder;
 use uwasa_catalog::agent::{self, Agent, Input, Member, MemberStatus};
 use uwasa_catalog::entry::Peer;
+use uwasa_catalog::http::TokenKind;
 use uwasa_catalog::mutant::Planted;
 use uwasa_catalog::server;
 use uwasa_core::event::{MemberEvent, MemberEventKind};
@@ -118,6 +119,11 @@ impl Cluster {
             }
         };
         it.wall_clock.show_to(&mut agent);
+        self.plan
+            .guards
+            .limits
+            .into_iter()
+            .for_each(|it| agent.set_rate_limits(super::limits::settings(it)));
         agent.handle(Input::Members(self.known_members(host, context)), now);
         if self.hosts[host as usize].has_seeds {
             let others = (0..self.plan.count).filter(|other| *other != host);
@@ -128,7 +134,7 @@ impl Cluster {
             self.trigger(host, uwasa_sim_scenario::Trigger::Restart);
         }
         agent.start(now);
-        self.hosts[host as usize].process = Some(Process::new(agent));
+        self.hosts[host as usize].process = Some(Process::new(agent, &self.plan));
         self.set_state(host, HostState::Up);
         self.drain(host, context);
     }
@@ -142,6 +148,9 @@ impl Cluster {
         settings.hold = Duration::from_nanos(plan.agent.rpc_hold_timeout);
         settings.mutant = Planted::new(plan.planted);
         settings.acl = super::acl::settings(plan);
+        if it.tokens.is_configured {
+            settings.acl.tokens.insert(TokenKind::Agent, super::own_tokens::secret(host, None));
+        }
         settings.subscribes = !plan.views.clients_poll;
         settings.serves_subscriptions = !plan.views.servers_refuse;
         settings.shared_snapshot =
@@ -155,7 +164,7 @@ impl Cluster {
             let election = Duration::from_nanos(it.overrides.election.unwrap_or(plan.election));
             let mut server = server::Settings::new(peer, expect, election);
             (server.autopilot, server.has_seeds) = (plan.autopilot, it.has_seeds);
-            server.mutant = settings.mutant;
+            (server.mutant, server.sweep_interval) = (settings.mutant, plan.sweep_every);
             server.compaction = super::disk::compaction(plan.snapshot_every);
             settings.server = Some(server);
         }

@@ -60,6 +60,7 @@ impl Cluster {
         else {
             return;
         };
+        self.note_dial(host, to);
         let target = context.fabric.topology.resolve(host, to);
         if target.is_some_and(|target| self.is_firewalled(host, target.node)) {
             return self.give(host, Task::Input(Input::Closed(id)));
@@ -110,12 +111,22 @@ impl Cluster {
 
     /// A process reads from its sockets.
     pub(super) fn read(&mut self, host: NodeIndex, readable: Readable, context: &mut Context<'_>) {
+        match &readable {
+            Readable::Accept(link, _) if self.refuses_handshake(host, *link, context) => return,
+            Readable::Receive(link, side, Some(Message::Call(_, request, _)))
+                if self.links.id(*link, *side).is_some() =>
+            {
+                self.note_arrival(host, request, context);
+            }
+            Readable::Accept(..) | Readable::Connected(..) | Readable::Receive(..) => {}
+        }
         let Some(process) = &mut self.hosts[host as usize].process else { return };
         let input = match readable {
             Readable::Accept(link, peer) if self.links.is_open(link, LISTENER) => {
                 let sent = process.agent.hello().clone();
                 let id = process.agent.accept(&sent, *peer, context.local(host));
                 process.links.insert(id, (link, LISTENER));
+                self.note_accepted(host, (link, id), context);
                 let sent = self.announced(host, sent);
                 return self.tcp(context.fabric).accept(link, id, sent);
             }
@@ -137,7 +148,9 @@ impl Cluster {
                 .into_iter()
                 .for_each(|it| it.set_paused(id, is_paused, context.local(host)));
         } else if let Some(input) = input {
+            let closed = if let Input::Closed(id) = input { Some(id) } else { None };
             process.agent.handle(input, context.local(host));
+            closed.into_iter().for_each(|id| self.note_closed(host, id));
         }
     }
 

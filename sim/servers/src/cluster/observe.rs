@@ -1,9 +1,12 @@
 //! Reports what changes at a server: its role, its log and its state store. Nothing here affects the run.
 
+use std::borrow::Cow;
+
 use uwasa_catalog::raft::LogId;
 use uwasa_catalog::replica::{ClusterId, Replica};
 use uwasa_catalog::store::Store;
 use uwasa_core::collections::Order as _;
+use uwasa_sim_engine::fact::guard::StateFact;
 use uwasa_sim_engine::fact::{Registered, ServerFact, Sight, WriteId};
 use uwasa_sim_scenario::{NodeIndex, Trigger};
 
@@ -25,6 +28,8 @@ pub(super) struct Reported {
     restored_at: Option<u64>,
     /// The index at which it has started after a rollback of all servers.
     rewound_at: Option<u64>,
+    has_stray_key: bool,
+    suspects: Vec<NodeIndex>,
 }
 
 impl Reported {
@@ -41,7 +46,12 @@ impl Reported {
     }
 }
 
+/// The key of `diverge` is left out, so that all other rows of a diverged server are still compared.
 fn state_hash(store: &Store) -> ServerFact {
+    let mut store = Cow::Borrowed(store);
+    if store.has_stray_key() {
+        store.to_mut().set_stray_key(false);
+    }
     ServerFact::StateHash { index: store.index(), hash: store.digest() }
 }
 
@@ -76,8 +86,41 @@ impl Cluster {
                 self.trigger(host, Trigger::MembershipChange);
             }
         }
+        if is_first {
+            // A token that has become valid is reported before the rows that it has written in the same batch.
+            let rows = self.facts.list.split_off(self.first_row(before));
+            let revocations = self.observe_own_tokens(host);
+            self.facts.list.extend(rows);
+            revocations.into_iter().for_each(|it| self.facts.emit(host, it));
+            self.observe_ca(host);
+        }
+        self.observe_state_check(host);
         self.retire_originals(host);
         is_first
+    }
+
+    /// The position of the first fact about a row of the catalog, from `start` on.
+    fn first_row(&self, start: usize) -> usize {
+        let mut facts = self.facts.list[start..].iter();
+        let position = facts.position(|it| matches!(it.1, ServerFact::Stored { .. }));
+        position.map_or(self.facts.list.len(), |it| start + it)
+    }
+
+    /// Reports whether a server has diverged, and which servers it takes for diverged.
+    fn observe_state_check(&mut self, host: NodeIndex) {
+        let Some(process) = &mut self.hosts[host as usize].process else { return };
+        let (agent, reported) = (&process.agent, &mut process.reported);
+        let Some(replica) = agent.server().and_then(|it| it.replica()) else { return };
+        let has_key = replica.store().has_stray_key();
+        if std::mem::replace(&mut reported.has_stray_key, has_key) != has_key {
+            self.facts.emit(host, ServerFact::State(StateFact::HasStrayKey(has_key)));
+        }
+        let suspects = agent.view().diverged().filter_map(|id| self.ledger.host_of(id));
+        let suspects = Vec::from_iter(suspects);
+        if reported.suspects != suspects {
+            reported.suspects.clone_from(&suspects);
+            self.facts.emit(host, ServerFact::State(StateFact::Suspects(suspects)));
+        }
     }
 
     /// Reports the leaders of earlier terms that would still answer a read by themselves.

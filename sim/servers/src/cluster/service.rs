@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use uwasa_catalog::entry::{self, CRITICAL, PASSING, WARNING};
 use uwasa_catalog::local::{
-    CheckKind, Job, Local, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition,
+    CheckKind, Job, Local, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition, ServiceSpec,
 };
 use uwasa_core::time::duration_nanos;
 use uwasa_sim_engine::fact::{Health, HostState, LocalStep, ServerFact, check_id};
@@ -123,14 +123,20 @@ pub(super) fn files(
         checks.map(|(index, check)| definition(service, index, check, is_warm)).collect()
     };
     let instances = it.instances.iter().filter(|own| it.local.without != Some(own.service));
-    let services = instances.map(|instance| &plan.services[instance.service as usize]);
-    let services = services.filter(|it| !plan.unfiled.contains(&it.name)).map(|service| {
-        let (id, name) = (service.name.clone(), service.name.clone());
-        let address = address_of(host, plan).to_string();
-        let checks = definitions(&name, &service.checks);
-        let service = entry::Service { id, name, address, port: 80, ..entry::Service::default() };
-        ServiceDefinition { service, checks }.into()
-    });
+    let services = instances.map(|own| (Some(own.service), &plan.services[own.service as usize]));
+    let services =
+        services.filter(|it| !plan.unfiled.contains(&it.1.name)).map(|(owner, service)| {
+            let (id, name) = (service.name.clone(), service.name.clone());
+            let address = address_of(host, plan).to_string();
+            let checks = definitions(&name, &service.checks);
+            let service =
+                entry::Service { id, name, address, port: 80, ..entry::Service::default() };
+            let mut spec = ServiceSpec::from(ServiceDefinition { service, checks });
+            if plan.has_own_token(owner) {
+                spec.options.token = super::own_tokens::secret(host, owner);
+            }
+            spec
+        });
     let checks = definitions("", &plan.agent.checks).into_iter().map(Into::into);
     let (services, checks) = (services.collect(), checks.collect());
     move |local| {
@@ -185,6 +191,21 @@ impl Cluster {
                 }
             }
         }
+    }
+
+    /// An action makes the instance of a service fail, or with `None` ends that.
+    pub(super) fn fail_service(
+        &mut self,
+        host: NodeIndex,
+        service: u32,
+        action: u32,
+        how: Option<Failure>,
+    ) {
+        let instances = &mut self.hosts[host as usize].instances;
+        let Some(instance) = instances.iter_mut().find(|it| it.service == service) else { return };
+        instance.failures.retain(|it| it.0 != action);
+        instance.failures.extend(how.map(|how| (action, how)));
+        self.follow_instances(host);
     }
 
     pub(super) fn heartbeat(&mut self, host: NodeIndex, instance: u32, check: u16) {

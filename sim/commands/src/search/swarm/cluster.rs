@@ -4,8 +4,10 @@ mod corners;
 mod faults;
 mod hazards;
 mod incidents;
+mod manual;
 mod operations;
 mod returns;
+mod upkeep;
 
 use std::collections::BTreeSet;
 
@@ -27,6 +29,10 @@ const TIMES: u64 = 5_005;
 const INCIDENT: u64 = 9_002;
 const CORNER: u64 = 9_015;
 const OPERATIONS: u64 = 9_016;
+const MANUAL: u64 = 9_017;
+/// The label of a draft whose hosts start as a deployment does, and in which no undeclared damage is allowed.
+pub(super) const OPERATIONS_LABEL: &str = "operations";
+pub(super) const DIFFERENT_LEVELS: &str = "servers of different levels";
 /// The label of a draft whose faults need snapshots.
 pub(super) const FREQUENT_SNAPSHOTS: &str = "servers with constant snapshots";
 /// The chance of each kind of fault that gossip scenarios have too, in percent.
@@ -54,24 +60,27 @@ pub(super) fn has_mutant(name: &str) -> bool {
 /// Makes the scenario of a seed that has servers. It depends on nothing else but `bounds`, and the parser accepts it.
 #[must_use]
 pub fn generate_cluster(seed: u64, bounds: &Bounds) -> Generated {
-    generate_with(seed, 11, bounds)
+    generate_with(seed, true, bounds)
 }
 
-/// `corners`: the chance of one of [`corners::ALL`] where there is no other incident, and then that of operations, in percent.
-pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generated {
+/// Only a cluster that `is_alone`, and no datacenter of several, has rare states, operations, procedures and guards.
+pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Generated {
     let draws = Draws::new(seed);
     let mut labels = BTreeSet::new();
     labels.insert("servers");
+    let chance = |percent| if is_alone { percent } else { 0 };
     let mut fate = draws.of(INCIDENT);
     let fits = |it: &incidents::Incident| it.servers + it.spare <= *bounds.nodes.end() as usize;
     let incident = fate.percent(14).then(|| fate.pick(&incidents::ALL));
     let corner = || {
         fate = draws.of(CORNER);
-        fate.percent(corners).then(|| fate.weighted(&corners::ALL))
+        fate.percent(chance(15)).then(|| fate.weighted(&corners::ALL))
     };
     let mut operator = draws.of(OPERATIONS);
-    let operations = || operator.percent(corners).then_some(operations::SEQUENCE);
-    let incident = incident.or_else(corner).or_else(operations).filter(fits);
+    let operations = || operator.percent(chance(17)).then_some(operations::SEQUENCE);
+    let mut reader = draws.of(MANUAL);
+    let manual = || reader.percent(chance(18)).then(|| reader.pick(&manual::ALL));
+    let incident = incident.or_else(corner).or_else(operations).or_else(manual).filter(fits);
     let size = size(&mut draws.of(SIZE), incident, bounds, &mut labels);
     let mut times = draws.of(TIMES);
     let mut shape = Shape::plain(u32::try_from(size.nodes).unwrap_or(u32::MAX));
@@ -95,7 +104,7 @@ pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generat
     {
         servers.insert("snapshot_every".into(), whole(10));
     }
-    let is_operated = draft.labels.contains(operations::LABEL);
+    let is_operated = draft.labels.contains(OPERATIONS_LABEL);
     if is_operated {
         operations::configure(&mut operator, &draft, &mut shape.top);
     }
@@ -103,9 +112,12 @@ pub(super) fn generate_with(seed: u64, corners: u32, bounds: &Bounds) -> Generat
     super::api::draw(&draws, end, &mut draft);
     clients::draw(&draws, (0, end), !services.is_empty(), &mut draft);
     super::acl::draw(&draws, end, &mut shape.top, &mut draft);
-    let end = super::discovery::draw(&draws, end, &mut shape.top, &mut services, &mut draft);
+    let mut end = super::discovery::draw(&draws, end, &mut shape.top, &mut services, &mut draft);
     super::views::draw(&draws, size, end, &mut shape.top, &mut services, &mut draft);
     super::logins::draw(&draws, &mut draft);
+    if is_alone {
+        end = super::guards::draw(&draws, size, end, &mut shape.top, &mut services, &mut draft);
+    }
     let mut document = Document(table([
         ("title", Value::String(format!("Swarm with servers, seed {seed}"))),
         ("description", Value::String(description(draft.calm))),

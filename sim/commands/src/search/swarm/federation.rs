@@ -100,7 +100,7 @@ fn datacenter(
     duration: &mut Nanos,
 ) -> Datacenter {
     let Generated { mut document, labels: own, .. } =
-        cluster::generate_with(u64::from_le_bytes(dice.bytes()), 0, bounds);
+        cluster::generate_with(u64::from_le_bytes(dice.bytes()), false, bounds);
     labels.extend(
         own.into_iter()
             .filter(|label| !label.starts_with("calm") && !label.starts_with(acl::LABEL)),

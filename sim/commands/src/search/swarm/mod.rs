@@ -19,6 +19,7 @@ mod draw;
 mod drawn;
 mod faults;
 mod federation;
+mod guards;
 mod last;
 mod logins;
 mod procedures;

@@ -14,6 +14,8 @@ const TOKENS: u64 = 4_803;
 const FILTERS: u64 = 4_804;
 const DOWNLOADS: u64 = 4_805;
 const SERVICE: &str = "viewed";
+/// The label of an incident that needs readers of the agent cache.
+pub(super) const OUTAGE: &str = "incident outage under a view";
 
 /// Adds to a scenario that lasts until `end`, with its top-level keys and its services.
 pub(super) fn draw(
@@ -28,7 +30,7 @@ pub(super) fn draw(
         return;
     }
     let mut dice = draws.of(READERS);
-    let has_readers = dice.percent(14);
+    let has_readers = dice.percent(14) || draft.labels.contains(OUTAGE);
     if has_readers {
         services.push(readers(&mut dice, size, end, draft));
         downloads(&mut draws.of(DOWNLOADS), size, draft);
@@ -110,7 +112,7 @@ fn readers(dice: &mut Dice, size: Size, end: Nanos, draft: &mut Draft) -> Table 
     }
     let mut health = clients("health", SERVICE, 1, size, end);
     health.insert("mode".into(), dice.pick(&["default", "stale"]).into());
-    health.insert("cached".into(), dice.percent(60).into());
+    health.insert("cached".into(), (dice.percent(60) || draft.labels.contains(OUTAGE)).into());
     draft.works.extend([(0, health), (0, clients("dns", SERVICE, 1, size, end))]);
     for _ in 0..4 {
         let (at, host) = (draft.moment(dice, SECOND), name(dice.index(size.nodes)));

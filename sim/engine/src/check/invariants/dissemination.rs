@@ -150,6 +150,15 @@ impl Checker {
         *reached = ltime.max(*reached);
     }
 
+    /// The greatest Lamport time that a peer's state can show. A peer in its own first join holds events back, and only its clock
+    /// tells of those.
+    fn reached_by(&self, peer: NodeIndex, stage: Stage<'_>) -> u64 {
+        let is_joining = self.joins.range((peer, 0)..=(peer, u64::MAX)).next().is_some();
+        let node = stage.scene.nodes[peer as usize].as_ref().filter(|_| is_joining);
+        let held = node.map_or(0, |it| it.info().event_time.saturating_sub(1).min(self.newest));
+        self.reached.get(&peer).copied().unwrap_or(0).max(held)
+    }
+
     /// A process has merged the state of `peer`. If it has entered a cluster by that, it may have skipped events.
     fn allow_skip(
         &mut self,
@@ -411,7 +420,7 @@ impl GossipChecker for Checker {
             }
             Fact::Trace(Trace::PushPullEnded { join, .. }) => {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
-                self.reach(node, self.reached.get(&peer).copied().unwrap_or(0));
+                self.reach(node, self.reached_by(peer, stage));
                 self.allow_skip([node, peer], is_entering, *join, stage);
                 self.merged(moment, peer, stage);
             }

@@ -26,7 +26,7 @@ pub(super) struct Arrival {
     history_below: u64,
     /// The push/pulls that may still fill its gaps.
     merges_left: u8,
-    withheld: Vec<UserEvent>,
+    pub(super) withheld: Vec<UserEvent>,
     /// It has answered the ping of a check of seeds.
     pub(super) is_sought: bool,
     knows_queries: bool,

@@ -15,6 +15,7 @@ use uwasa_sim_scenario::Nanos;
 
 use super::order::{self, Packet, Queued};
 use super::process::{Duty, Process};
+use super::shares::Shares;
 use super::step::{Datagram, Step};
 use super::table::{Row, digits};
 use super::wire::{Message, OVERHEAD};
@@ -54,6 +55,7 @@ pub(super) struct Queues {
     lossy_until: Nanos,
     sees_loss: [bool; 2],
     passed_over: [u32; 4],
+    shares: Shares,
     /// The packets with other broadcasts that must still leave before facts are sure to go first.
     facts_first_in: u32,
     /// When something was last queued at the end of a call.
@@ -137,6 +139,35 @@ impl Queues {
         Ok(())
     }
 
+    /// The bytes that a packet has of each queue.
+    fn bytes_taken(&self, datagram: &Datagram) -> [usize; 4] {
+        let mut bytes = [0; 4];
+        for message in &datagram.messages[datagram.explained..] {
+            let queue = self.entries.get(message).map_or(0, |it| it.queue);
+            bytes[queue] += message.len() + OVERHEAD;
+        }
+        bytes
+    }
+
+    /// A packet may have stayed empty, unless a message is sure to wait for one.
+    fn doubt_shares(&mut self, step: &Step<'_>) {
+        let is_sure = |(bytes, it): (&Bytes, &Entry)| {
+            !it.is_new && self.is_sendable(it, step) && bytes.len() + 8 < room(step)
+        };
+        if !self.entries.iter().any(is_sure) {
+            self.shares.doubt();
+        }
+    }
+
+    /// Notes the order in which the queues choose for the next packet.
+    fn begin_packet(&mut self, is_of_round: bool, step: &Step<'_>) {
+        self.doubt_shares(step);
+        let events = self.entries.values().filter(|it| it.queue == 3);
+        let sure = events.clone().filter(|it| !it.is_new && !it.is_replaced && it.doubtful == 0);
+        let bounds = [sure.count(), events.map(|it| it.doubtful.max(1)).sum()];
+        self.shares.begin(step.now, bounds, is_of_round);
+    }
+
     pub(super) fn duties(&self, duty: &mut Duty) {
         self.round_by.iter().for_each(|at| duty.add(*at, "gossip"));
     }
@@ -164,8 +195,14 @@ impl Queues {
             })
             .collect();
         let is_fair = Correction::FairQueues.holds(&step.rules);
-        let left =
-            if taken.len() < PARTS_MAX { room.saturating_sub(size(&mut taken.iter())) } else { 0 };
+        // A queue also had the room that those after it have taken.
+        let bytes = self.bytes_taken(datagram);
+        let left = [0, 1].map(|queue| {
+            let is_later = |it: &usize| is_fair && self.shares.precedes(queue, *it);
+            let later = (0..QUEUES.len()).filter(is_later).map(|it| bytes[it]).sum::<usize>();
+            let others = bytes.iter().sum::<usize>() - later;
+            if taken.len() < PARTS_MAX { room.saturating_sub(others) } else { 0 }
+        });
         let last = ranks.iter().map(|it| it.0).max();
         for (message, entry) in &self.entries {
             let rank = (entry.queue, entry.sent);
@@ -174,7 +211,7 @@ impl Queues {
                 && ranks.iter().any(|&(other, len)| {
                     rank < other && message.len() <= len && (!is_fair || rank.0 == other.0)
                 });
-            let fits = all_fit || entry.queue < 2 && message.len() + OVERHEAD <= left;
+            let fits = all_fit || entry.queue < 2 && message.len() + OVERHEAD <= left[entry.queue];
             let is_due = (fits || outranks) && !entry.is_new && self.is_sendable(entry, step);
             ensure!(
                 !is_due || taken.contains(message),
@@ -214,12 +251,18 @@ impl Queues {
                     step,
                 )
             };
-            let in_order = check((1 << queue) - 1);
-            if in_order.is_err()
-                && !(Correction::FairQueues.holds(&step.rules)
-                    && (0..16).any(|it| check(it).is_ok()))
-            {
-                return in_order;
+            if !Correction::FairQueues.holds(&step.rules) {
+                check((1 << queue) - 1)?;
+                continue;
+            }
+            let mask = |is_in: &dyn Fn(usize) -> bool| {
+                (0..QUEUES.len()).filter(|it| is_in(*it)).fold(0, |mask, it| mask | 1 << it)
+            };
+            let earlier: u8 = mask(&|it| self.shares.precedes(it, queue));
+            let later = mask(&|it| self.shares.precedes(queue, it));
+            let mut orders = (0..16).filter(|it| it & earlier == earlier && it & later == 0);
+            if !orders.any(|it| check(it).is_ok()) {
+                return check(earlier);
             }
         }
         Ok(())
@@ -381,11 +424,15 @@ impl Process {
         self.queues.sees_loss[1] = self.sees_loss(step);
         self.doubt_overflow(step.config);
         let has_news = self.queues.entries.values().any(|it| it.is_new);
+        let peers = self.table.count(Row::is_live).saturating_sub(1);
+        let peers = u32::try_from(peers).unwrap_or(u32::MAX);
+        let is_of_round = peers <= step.config.gossip_nodes || self.table.changed_at == step.now;
         let mut packets = 0;
         for datagram in &step.outputs.datagrams {
             let is_gossip = datagram.explained == 0;
             self.queues.update_limits();
             if Correction::FairQueues.holds(&step.rules) {
+                self.queues.begin_packet(is_of_round, step);
                 self.queues.check_fairness(datagram, step)?;
             }
             if is_gossip
@@ -396,15 +443,15 @@ impl Process {
                 self.queues.check_filling(datagram, step)?;
             }
             if is_gossip && step.rules.ordered_events && self.table.changed_at < step.now {
-                let peers = self.table.count(Row::is_live).saturating_sub(1);
-                let peers = u32::try_from(peers).unwrap_or(u32::MAX);
                 self.queues.check_order(&datagram.messages, peers, step)?;
             }
+            self.queues.shares.add(self.queues.bytes_taken(datagram));
             self.queues.count(datagram, step)?;
             ensure!(step.is_timeout || !is_gossip, "gossips between its rounds");
             packets += usize::from(is_gossip);
         }
         self.queues.update_limits();
+        self.queues.doubt_shares(step);
         self.check_round(packets, has_news, step)?;
         self.check_reachable_targets(packets, step)?;
         self.queues.limits = after.map(|it| [it; 2]);

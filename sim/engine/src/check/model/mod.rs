@@ -35,6 +35,7 @@ mod queries;
 mod reach;
 mod requests;
 mod retries;
+mod shares;
 mod snapshot;
 mod step;
 mod streams;
@@ -155,6 +156,10 @@ impl Checker {
 impl GossipChecker for Checker {
     fn kinds(&self) -> &'static [Kind] {
         &[Kind::Process]
+    }
+
+    fn wants_io(&self) -> bool {
+        true
     }
 
     fn observe(&mut self, moment: Moment, fact: &Fact<'_>, _: Stage<'_>, finding: &mut Finding) {

@@ -108,6 +108,13 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
+    /// An event supersedes older ones even if it is withheld. Returns the newest times of its name.
+    pub(super) fn note_arrival(&mut self, event: &UserEvent) -> [u64; 2] {
+        let newest = self.newest.entry(event.name.clone()).or_default();
+        newest[..=usize::from(event.coalesce)].iter_mut().for_each(|it| *it = event.ltime.max(*it));
+        *newest
+    }
+
     pub(super) fn new(recorded: Clocks, is_warm: bool) -> Self {
         Self { is_warm, recorded, ..Self::default() }
     }
@@ -199,10 +206,7 @@ impl Process {
         if Correction::LateEvents.holds(&step.rules)
             && !config.user_coalesce_period.min(config.user_quiescent_period).is_zero()
         {
-            let newest = pipeline.newest.entry(event.name.clone()).or_default();
-            newest[..=usize::from(event.coalesce)]
-                .iter_mut()
-                .for_each(|it| *it = event.ltime.max(*it));
+            let newest = pipeline.note_arrival(&event);
             let is_late =
                 event.coalesce && event.ltime < newest[0] || is_merged && event.ltime < newest[1];
             let is_added = event.ltime < self.arrival.added_below;

@@ -521,7 +521,9 @@ impl Process {
                     .accept(&UserEventMessage { ltime, name, payload, coalesce: false }, step)?,
             );
         }
+        let arrived = self.arrival.withheld.len();
         self.arrival.withhold(&mut news, old, state.clocks.event);
+        self.arrival.withheld[arrived..].iter().for_each(|it| _ = self.pipeline.note_arrival(it));
         self.on_arrived(state, step);
         if self.driver.listens && self.has_peers() {
             old.check_report(state.clocks.event, &self.events, step)?;

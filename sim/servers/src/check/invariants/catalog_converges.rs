@@ -15,7 +15,7 @@ use uwasa_sim_engine::fact::{Health, LocalStep, Moment, ServerFact, maintenance_
 use uwasa_sim_scenario::{Edit, Nanos, NodeIndex};
 
 use crate::check::server::{ClusterChecker, NO_QUORUM, Truth};
-use node::Node;
+use node::{Node, Row};
 
 /// The interval of full syncs, which repair what has changed in the catalog.
 const FULL_SYNC: Nanos = 60 * SECOND;
@@ -68,6 +68,23 @@ pub(super) fn item_name(item: &Item) -> String {
 
 pub(super) const fn state_of(item: &Item, health: Option<Health>) -> &'static str {
     if let (Item::Service(_), Some(_)) = (item, health) { "registered" } else { word(health) }
+}
+
+/// Whether the agent lacks the token to write a row. `withdrawal` judges the services of which that is true.
+fn is_blocked(host: NodeIndex, item: &Item, row: &Row, truth: &Truth) -> bool {
+    if !truth.plan.has_own_token(None) {
+        return false;
+    }
+    let is_its = |name: &str| match item {
+        Item::Service(id) => id == name,
+        Item::Check(id) => {
+            *id == maintenance_id(name) || id.starts_with(&format!("service:{name}:"))
+        }
+    };
+    let mut services = (0..).zip(&truth.plan.services);
+    // Without its agent token, a client sees none of its rows.
+    row.held.is_none() && !truth.host(host).is_server && !truth.token(host, None).0
+        || services.any(|(service, it)| is_its(&it.name) && !truth.token(host, Some(service)).0)
 }
 
 impl Checker {
@@ -152,7 +169,10 @@ impl Checker {
                 node.stalled_at = at;
             }
             let start = node.recovered(led, truth.plan.agent.rpc_hold_timeout);
-            let Some((item, since)) = node.take_overdue(start, latest) else { continue };
+            let is_blocked = |item: &Item, row: &Row| is_blocked(host, item, row, truth);
+            let Some((item, since)) = node.take_overdue(start, latest, is_blocked) else {
+                continue;
+            };
             finding.violate(at, || {
                 let row = &node.rows[&item];
                 let [held, stored] = [row.held, row.stored].map(|it| state_of(&item, it));
@@ -214,7 +234,8 @@ impl Checker {
         // Rows are dated by the instant, so the change of another request of that instant would count as this one's.
         let is_alone = self.edits.get(&(host, began)).is_none_or(|count| *count == 1);
         let row = node.rows.get(&item).filter(|it| it.held_at == began && is_alone);
-        let is_missing = row.is_some_and(|it| it.held != it.stored);
+        let is_missing =
+            row.is_some_and(|it| it.held != it.stored && !is_blocked(host, &item, it, truth));
         finding.exercise();
         if waited > WAIT_MAX + MILLISECOND || (must_wait && is_missing) {
             finding.violate(at, || {
@@ -268,6 +289,10 @@ impl ClusterChecker for Checker {
                     self.nodes.entry(host).or_default().drifted = Some(at);
                 }
             }
+            // What the catalog has refused waits for the next full sync.
+            ServerFact::OwnToken { host, is_valid: true, .. } => {
+                self.nodes.entry(host).or_default().drifted = Some(at);
+            }
             ServerFact::SyncsSlowly { takes } => {
                 self.slow_until = self.slow_until.max(at.saturating_add(takes))
             }
@@ -283,7 +308,10 @@ impl ClusterChecker for Checker {
     fn is_waiting(&self, _: Nanos, truth: &Truth) -> bool {
         let is_led = truth.leader.is_some_and(|it| truth.led_since(it.0).is_some());
         is_led && self.members.values().any(|it| it.wanted.is_some())
-            || self.nodes.iter().any(|(host, it)| !it.agrees() && truth.led_since(*host).is_some())
+            || self.nodes.iter().any(|(host, it)| {
+                it.differs(|item, row| is_blocked(*host, item, row, truth))
+                    && truth.led_since(*host).is_some()
+            })
     }
 
     fn obstacle(&self, _: Nanos, node: NodeIndex, truth: &Truth) -> Option<&'static str> {

@@ -7,6 +7,7 @@ use uwasa_sim_engine::fact::{Call, CallResult, Lookup, Moment, ServerFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::server::{ClusterChecker, NO_QUORUM, Truth, seconds};
+use crate::cluster::limits::EXCEEDED;
 
 /// Election timeouts within which a leader is elected, even after several split votes.
 pub(super) const ELECTIONS: u64 = 15;
@@ -55,7 +56,8 @@ impl ClusterChecker for Checker {
         let served = truth.host(node).reached_since.filter(|since| since <= began);
         let error = match result {
             CallResult::Timeout => "timeout",
-            CallResult::Error(error) => error,
+            // `rate_limits` judges whether the refusal is right.
+            CallResult::Error(error) if !error.contains(EXCEEDED) => error,
             _ => {
                 self.streaks.remove(client);
                 if served.is_some() && *result == CallResult::Ok {

@@ -65,8 +65,14 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
         host.stranded_since = repair.map(|(calm, time)| (since.max(calm), time));
     }
     for (host, (states, is_misled, gossip)) in truth.hosts.iter_mut().zip(hosts) {
-        let times = [&mut host.served_since, &mut host.reached_since, &mut host.linked_since];
-        for (since, holds) in times.into_iter().zip(states) {
+        // `certificates` bounds the time for which a client lacks one.
+        let ([is_served, is_reached, can_follow], is_taken) = (states, !host.lacks_certificate);
+        for (since, holds) in [
+            (&mut host.served_since, is_served && is_taken),
+            (&mut host.reached_since, is_reached && is_taken),
+            (&mut host.connected_since, is_reached),
+            (&mut host.linked_since, can_follow),
+        ] {
             *since = holds.then(|| since.unwrap_or(at));
         }
         host.misled_at = if is_misled { at } else { host.misled_at };
@@ -140,6 +146,7 @@ impl Survey<'_> {
         let is_known = |index| truth.servers().any(|(_, it)| it.has_replica && it.applied >= index);
         let has_missed = |(knows, change)| knows < change && is_known(change);
         (host.was_copied || host.moved_from.is_some())
+            && !host.is_confirmed
             && (!truth.membership.history().take(1).flatten().all(|it| self.is_healthy(*it))
                 || host.waits_with.zip(truth.membership.changed_at()).is_some_and(has_missed))
     }

@@ -88,6 +88,7 @@ impl Stand {
         let since = Some(at * SECOND);
         for host in &mut self.0.truth.hosts {
             (host.served_since, host.reached_since) = (since, since);
+            host.connected_since = since;
             host.linked_since = since.filter(|_| host.is_server);
         }
         self

@@ -1,12 +1,13 @@
 //! The ground truth that all cluster checkers share: hosts, disks, clusters, and who has been served since when.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uwasa_core::command::Command;
 use uwasa_core::event::{Event, MemberEventKind};
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_engine::fact::acl::AclEvent;
+use uwasa_sim_engine::fact::guard::CertificateFact;
 use uwasa_sim_engine::fact::{DiskDamage, Fact, HostState, Moment, ServerFact};
 use uwasa_sim_scenario::{
     FaultKind, Latency, Nanos, NodeIndex, ReadMode, Scenario, Servers, Trigger, Verb, Watched,
@@ -65,6 +66,13 @@ pub(crate) struct Host {
     pub(crate) served_since: Option<Nanos>,
     /// The same, however slow the disks are, and with moderate loss or limited bandwidth.
     pub(crate) reached_since: Option<Nanos>,
+    /// The same, whether or not the servers take its certificate.
+    pub(crate) connected_since: Option<Nanos>,
+    pub(super) lacks_certificate: bool,
+    /// An operator has confirmed the move of its present process.
+    pub(super) is_confirmed: bool,
+    /// For the token of its agent and those of its instances: whether it has its rights, and since when.
+    tokens: BTreeMap<Option<u32>, (bool, Nanos)>,
     /// Since when its server has been fit to follow such a quorum, whatever data it has.
     pub(crate) linked_since: Option<Nanos>,
     /// Since when only the state of the agents has kept it from being reached, and how long gossip may take to repair that.
@@ -87,7 +95,7 @@ pub(crate) struct Host {
 impl Host {
     const fn restart_deadlines(&mut self) {
         (self.served_since, self.reached_since, self.linked_since) = (None, None, None);
-        self.stranded_since = None;
+        (self.stranded_since, self.connected_since) = (None, None);
     }
 }
 
@@ -170,6 +178,10 @@ impl Truth {
             served_since: None,
             disk_slow: 0,
             reached_since: None,
+            connected_since: None,
+            lacks_certificate: false,
+            is_confirmed: false,
+            tokens: BTreeMap::new(),
             linked_since: None,
             stranded_since: None,
             misled_at: 0,
@@ -291,6 +303,12 @@ impl Truth {
         round.saturating_mul(elections).saturating_add(REROUTE)
     }
 
+    /// Whether the token of an instance, or else of an agent, has its rights in the committed state, and since when.
+    pub(crate) fn token(&self, node: NodeIndex, service: Option<u32>) -> (bool, Nanos) {
+        let known = self.host(node).tokens.get(&service).copied();
+        known.unwrap_or((!self.plan.has_own_token(service), 0))
+    }
+
     /// Whether one state store answers all clients.
     pub(crate) fn has_one_history(&self) -> bool {
         !self.is_split
@@ -329,6 +347,16 @@ impl Truth {
                     self.disturb_all();
                 }
             }
+            &ServerFact::OwnToken { host, service, is_valid } => {
+                self.hosts[host as usize].tokens.insert(service, (is_valid, at));
+            }
+            &ServerFact::Certificate(CertificateFact::Lacks(lacks)) => {
+                let host = &mut self.hosts[node as usize];
+                (host.lacks_certificate, host.served_since, host.reached_since) =
+                    (lacks, None, None);
+            }
+            ServerFact::RemovalAsked => self.hosts[node as usize].has_retired = true,
+            ServerFact::MoveConfirmed => self.hosts[node as usize].is_confirmed = true,
             _ => self.observe_host(at, node, fact),
         }
         if is_replaced || was_split != self.is_split {
@@ -384,6 +412,7 @@ impl Truth {
             }
             ServerFact::Ended => {
                 (host.has_replica, host.is_rewound, host.waits_with) = (false, false, None);
+                host.is_confirmed = false;
                 self.leader.take_if(|(leader, _)| *leader == node);
             }
             ServerFact::Host(state) => host.state = state,

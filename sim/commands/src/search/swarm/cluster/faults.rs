@@ -12,6 +12,7 @@ use crate::search::swarm::draw::{Dice, Draws, MILLISECOND, SECOND};
 /// Stream of the first kind. A new kind goes to the end.
 const FIRST_KIND: u64 = 5_100;
 const FIRST_HAZARD: u64 = 9_100;
+const FIRST_UPKEEP: u64 = 9_200;
 const BACKUP: &str = "nightly";
 /// A cut that outlasts the deadline of the `progress` checker.
 const LONG_CUT: Nanos = 32 * SECOND;
@@ -45,8 +46,10 @@ const KINDS: [Kind; 20] = [
 
 pub(super) fn draw(draws: &Draws, size: Size, has_services: bool, draft: &mut Draft) {
     let kinds = &KINDS[..KINDS.len() - usize::from(!has_services)];
+    let hazards = (FIRST_HAZARD..).zip(&super::hazards::KINDS);
+    let upkeep = (FIRST_UPKEEP..).zip(&super::upkeep::KINDS);
     for (stream, (label, chance, most, add)) in
-        (FIRST_KIND..).zip(kinds).chain((FIRST_HAZARD..).zip(&super::hazards::KINDS))
+        (FIRST_KIND..).zip(kinds).chain(hazards).chain(upkeep)
     {
         let mut dice = draws.of(stream);
         let times = if dice.percent(*chance) { dice.small(1, *most) } else { 0 };
@@ -72,7 +75,11 @@ pub(super) fn window(dice: &mut Dice, draft: &mut Draft, low: u64, high: u64) ->
 }
 
 /// Reserves hosts for a fault that ends their processes; `None` if one is not up all that time.
-fn reserve(draft: &mut Draft, hosts: &[usize], (at, until): (Nanos, Nanos)) -> Option<Value> {
+pub(super) fn reserve(
+    draft: &mut Draft,
+    hosts: &[usize],
+    (at, until): (Nanos, Nanos),
+) -> Option<Value> {
     hosts.iter().all(|host| draft.is_free(*host, at, until)).then(|| {
         draft.take(hosts, at, until);
         texts(hosts.iter().map(|host| name(*host)))

@@ -104,7 +104,7 @@ fn reconfigure(dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
             }
             ("server becomes a client", ("server", false.into()))
         }
-        _ => ("servers of different levels", ("level", whole(dice.number(4, 5)))),
+        _ => (super::DIFFERENT_LEVELS, ("level", whole(dice.number(4, 5)))),
     };
     draft.labels.insert(label);
     draft.fault(at, [who, change]);

@@ -11,9 +11,9 @@ use crate::search::swarm::document::{span, table, texts, whole};
 use crate::search::swarm::draft::{Draft, name};
 use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
 
-pub(super) const LABEL: &str = "operations";
-pub(super) const SEQUENCE: Incident = Incident::new(LABEL, SERVERS, sequence);
-const ROLLBACK: &str = "operation: rollback of all servers";
+pub(super) const SEQUENCE: Incident = Incident::new(super::OPERATIONS_LABEL, SERVERS, sequence);
+/// The label of a draft that rolls all servers back.
+pub(super) const DATA_LOSS: &str = "operations that may lose data";
 /// A graceful leave is over by then.
 const LEAVE: Nanos = 12 * SECOND;
 
@@ -30,7 +30,7 @@ pub(super) fn configure(dice: &mut Dice, draft: &Draft, top: &mut Table) {
         let keys = [("min_quorum", whole(dice.number(2, 3))), ("server_stabilization_time", wait)];
         servers.insert("autopilot".into(), Value::Table(table(keys)));
     }
-    if draft.labels.contains(ROLLBACK) {
+    if draft.labels.contains(DATA_LOSS) {
         servers.insert("allow".into(), texts(["data_loss"]));
     }
 }
@@ -147,7 +147,7 @@ impl Operator<'_> {
 
     /// The snapshots of the machines were taken at different times, and they boot in any order.
     fn roll_back(&mut self, size: Size) {
-        self.draft.labels.insert(ROLLBACK);
+        self.draft.labels.extend(["operation: rollback of all servers", DATA_LOSS]);
         let end = self.now + 7 * SECOND;
         burst("put", SECOND / 5, (self.now, end), size, self.draft);
         for host in self.hosts.clone() {

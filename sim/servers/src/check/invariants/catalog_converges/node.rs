@@ -119,14 +119,25 @@ impl Node {
         self.differing.is_empty()
     }
 
+    /// Whether a row differs that the agent may write.
+    pub(super) fn differs(&self, is_blocked: impl Fn(&Item, &Row) -> bool) -> bool {
+        self.differing.keys().any(|item| !is_blocked(item, &self.rows[item]))
+    }
+
     /// Takes a row whose sync could begin at `start` and had to by `latest`, and returns since when it has differed.
-    pub(super) fn take_overdue(&mut self, start: Nanos, latest: Nanos) -> Option<(Item, Nanos)> {
+    pub(super) fn take_overdue(
+        &mut self,
+        start: Nanos,
+        latest: Nanos,
+        is_blocked: impl Fn(&Item, &Row) -> bool,
+    ) -> Option<(Item, Nanos)> {
         let is_overdue = |(item, since): &(&Item, &Nanos)| {
             let is_rewritten =
                 self.rows[*item].stored_at.is_some_and(|at| at + VERIFY_DELAY >= **since);
             let own = start.max(**since) + if is_rewritten { 2 * VERIFY_DELAY } else { 0 };
             let full = self.drifted.map_or(0, |at| at.max(start) + FULL_SYNC + VERIFY_DELAY);
             own.max(full) + PER_ROW * (self.rows.len() as u64) < latest
+                && !is_blocked(item, &self.rows[*item])
         };
         let item = self.differing.iter().find(is_overdue)?.0.clone();
         self.differing.remove_entry(&item)

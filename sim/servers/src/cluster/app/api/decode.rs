@@ -93,6 +93,8 @@ impl Namespace {
             500 if begins(&REFUSALS) => End::Replied(Reply::Refused),
             500 if begins(&NO_EFFECT) => End::Failed,
             500 => End::Unknown,
+            // `rate_limits` judges whether the refusal is right.
+            429 => End::Failed,
             // The agents' token is not valid until the first leader has stored it. Other checkers judge ACLs.
             403 => End::Failed,
             409 if text().contains("Permission denied") => End::Failed,

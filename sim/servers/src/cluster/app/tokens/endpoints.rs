@@ -150,11 +150,16 @@ pub(super) const OF_SERVERS: &[Endpoint] = &[
     write("PUT operator/autopilot/configuration?cas=999999999 {}", "operator:write:"),
     read("GET operator/usage", "operator:read:"),
     read("GET acl/roles", "acl:read:"),
+    direct("GET operator/load", "operator:read:"),
+    direct("GET operator/autopilot/health", "operator:read:"),
+    read("GET acl/templated-policies", "acl:read:"),
+    read("GET connect/ca/roots", ""),
 ];
 
 /// A secondary datacenter would pass these on.
 #[rustfmt::skip]
 pub(super) const OF_PRIMARY: &[Endpoint] = &[
+    read("GET acl/token/00000000-0000-0000-0000-000000000002?expanded", "acl:read:"),
     write("DELETE acl/role/11111111-1111-4111-8111-111111111111", "acl:write:"),
     Endpoint { rows: &[("anonymous", "acl:write:")], ..read("GET acl/token/00000000-0000-0000-0000-000000000002", "acl:read:") },
 ];

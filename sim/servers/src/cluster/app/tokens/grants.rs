@@ -83,7 +83,7 @@ pub(super) fn links(
     let reads = |resource| Rule::new(resource, "*", Level::Read);
     let all =
         |level| PATTERNS.map(|(resource, names)| (Rule::new(resource, names[0], level), None));
-    match io.rng.below(12) {
+    match io.rng.below(14) {
         0 => {
             add("Policies", json!({"Name": "global-management"}));
             grants.rules.extend(all(Level::Write));
@@ -105,7 +105,35 @@ pub(super) fn links(
             let rules = [Rule::new("node", "acl-n1", Level::Write), reads("service")];
             grants.rules.extend(rules.map(|it| (it, Some(position))));
         }
+        4..=6 => {
+            for _ in 0..=io.rng.below(2) {
+                let (mut link, rules) = template(io);
+                let only_in = if is_local { None } else { limit(&mut link, io) };
+                add("TemplatedPolicies", link);
+                grants.rules.extend(rules.into_iter().map(|it| (it, only_in)));
+            }
+        }
         _ => {}
     }
     (body, grants)
+}
+
+/// A link to a random template, and its rules by the table under "Templated policies".
+fn template(io: &mut Io<'_>) -> (Value, Vec<Rule>) {
+    type Row = (&'static str, &'static str, &'static [[&'static str; 2]], &'static [&'static str]);
+    const SERVICE: &[[&str; 2]] = &[["service", "acl-s2"], ["service", "acl-s2-sidecar-proxy"]];
+    const TEMPLATES: [Row; 5] = [
+        ("service", "acl-s2", SERVICE, &["service", "node"]),
+        ("node", "acl-n2", &[["node", "acl-n2"]], &["service"]),
+        ("dns", "", &[], &["service", "node", "query"]),
+        ("nomad-client", "", &[["service", "*"]], &["agent", "node", "key"]),
+        ("nomad-server", "", &[["service", "*"], ["acl", ""]], &["agent", "node"]),
+    ];
+    let (template, name, writes, reads) = TEMPLATES[io.rng.index(TEMPLATES.len())];
+    let mut link = json!({"TemplateName": format!("builtin/{template}")});
+    if !name.is_empty() {
+        link["TemplateVariables"] = json!({"Name": name});
+    }
+    let writes = writes.iter().map(|[resource, name]| Rule::new(resource, name, Level::Write));
+    (link, writes.chain(reads.iter().map(|it| Rule::new(it, "*", Level::Read))).collect())
 }

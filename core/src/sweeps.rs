@@ -1,0 +1,83 @@
+//! When a driver frees old names and profiles. Every change of a member's tags makes a new profile, and every new member a name.
+
+use core::time::Duration;
+
+use crate::config::Config;
+use crate::node::Node;
+use crate::pool::Pool;
+use crate::recording::Recorder;
+use crate::time::Instant;
+use crate::why::Evidence;
+
+/// The schedule of the sweeps of a pool that serves one node.
+#[derive(Debug)]
+pub struct Sweeps {
+    /// So many old profiles or names are not worth a sweep.
+    spare: usize,
+    profiles: usize,
+    names: usize,
+    /// The pool takes no more names than this.
+    names_max: usize,
+    /// A full pool may have nothing to free until the next reap.
+    not_before: Instant,
+    reap_interval: Duration,
+}
+
+impl Sweeps {
+    /// The schedule of an agent.
+    #[must_use]
+    pub fn new(config: &Config) -> Self {
+        Self::with_spare(config, 1_024)
+    }
+
+    /// A schedule that tolerates only this many old entries, so that a simulation reaches a sweep.
+    #[must_use]
+    pub fn with_spare(config: &Config, spare: usize) -> Self {
+        Self {
+            spare,
+            profiles: spare,
+            names: spare,
+            names_max: config.members_max.saturating_mul(2),
+            not_before: Instant::ZERO,
+            reap_interval: config.reap_interval,
+        }
+    }
+
+    /// Sweeps the pool if that is due, under the conditions of [`Node::forget_old_profiles`]. Returns whether names were swept, in
+    /// which case the caller must drop the ids that it holds of former members.
+    pub fn run(
+        &mut self,
+        (node, pool): (&Node, &mut Pool),
+        evidence: &mut Evidence,
+        mut recorder: Option<&mut Recorder>,
+        now: impl Fn() -> Instant,
+    ) -> bool {
+        let are_names_due =
+            pool.names_len() >= self.names.min(self.names_max) && now() >= self.not_before;
+        if are_names_due {
+            forget_old_names(node, pool, evidence, recorder.as_deref_mut());
+            self.names = pool.names_len() * 3 / 2 + self.spare;
+            self.not_before = now() + self.reap_interval;
+        }
+        if pool.profiles_len() >= self.profiles {
+            node.forget_old_profiles(pool);
+            recorder.into_iter().for_each(|it| it.profiles_forgotten(node));
+            self.profiles = 2 * pool.profiles_len() + self.spare;
+        }
+        are_names_due
+    }
+}
+
+/// Frees the names of former members, under the conditions of [`Node::forget_old_profiles`]. New members get their ids.
+pub fn forget_old_names(
+    node: &Node,
+    pool: &mut Pool,
+    evidence: &mut Evidence,
+    recorder: Option<&mut Recorder>,
+) {
+    node.forget_old_names(pool);
+    evidence.retain(&|id| pool.known_name(id).is_some());
+    if let Some(recorder) = recorder {
+        recorder.names_forgotten(node, pool);
+    }
+}

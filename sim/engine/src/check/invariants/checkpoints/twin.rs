@@ -1,0 +1,198 @@
+//! A copy of a node with a pool of its own, as an agent has. Errors continue a sentence that begins with "the copy of HOST".
+
+use std::net::SocketAddr;
+
+use uwasa_core::config::Config;
+use uwasa_core::internal::Sweeps;
+use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, StreamInput};
+use uwasa_core::node::Node;
+use uwasa_core::pool::Pool;
+use uwasa_core::recording::{Recorder, RecorderOptions, Recording, Replayed};
+use uwasa_core::time::Instant;
+use uwasa_core::why::Evidence;
+
+use crate::observer::{Call, Io};
+
+/// How many inputs a copy gets, and after how many it sweeps its pool again.
+const INPUTS_MAX: u64 = 300;
+const SWEEP_EVERY: u64 = 100;
+
+pub(super) struct Twin {
+    node: Node,
+    pool: Pool,
+    config: Config,
+    out: Outbox,
+    recorder: Recorder,
+    inputs: u64,
+    /// Whether it has got the current call. A stop is no input, so a recording ends before it.
+    is_fed: bool,
+    has_freed_names: bool,
+    /// The receivers and the sizes of the datagrams of the current call: those of the copy, and those of the original.
+    sent: [Vec<(SocketAddr, usize)>; 2],
+}
+
+fn record(node: &Node, pool: &Pool, secrets: bool) -> Recorder {
+    let mut options = RecorderOptions::default();
+    options.secrets = secrets;
+    let mut recorder = Recorder::new(&options, [9; 32]);
+    recorder.begin(node, pool);
+    recorder
+}
+
+fn replay(mut recorder: Recorder) -> Result<Replayed, String> {
+    let mut file = Vec::new();
+    for write in
+        recorder.take_writes(Instant::MAX).map_err(|it| format!("is not recorded: {it}"))?
+    {
+        let start = usize::try_from(write.offset).expect("a ring has a few megabytes");
+        file.resize(file.len().max(start + write.bytes.len()), 0);
+        file[start..][..write.bytes.len()].copy_from_slice(&write.bytes);
+    }
+    let replayed = Recording::read(&file).and_then(|it| it.replay());
+    replayed.map_err(|it| format!("has a recording that cannot be read: {it}"))
+}
+
+fn copy_of<'a>(input: &Input<'a>) -> Input<'a> {
+    match *input {
+        Input::Timeout => Input::Timeout,
+        Input::Datagram { from, bytes } => Input::Datagram { from, bytes },
+        Input::Command { op, ref command } => Input::Command { op, command: command.clone() },
+        Input::Stream { id, ref event } => {
+            let event = match *event {
+                StreamInput::Accepted { from } => StreamInput::Accepted { from },
+                StreamInput::Connected => StreamInput::Connected,
+                StreamInput::Data(bytes) => StreamInput::Data(bytes),
+                StreamInput::Finished => StreamInput::Finished,
+                StreamInput::Failed(failure) => StreamInput::Failed(failure),
+            };
+            Input::Stream { id, event }
+        }
+    }
+}
+
+fn datagram(output: &Output<'_>) -> Option<(SocketAddr, usize)> {
+    let Output::Datagram { to, bytes, .. } = output else { return None };
+    Some((*to, bytes.len()))
+}
+
+impl Twin {
+    pub(super) fn of(node: &Node, pool: &Pool, config: Config) -> Result<Self, String> {
+        let Replayed { node, pool, .. } = replay(record(node, pool, true))?;
+        let (recorder, out, sent) =
+            (record(&node, &pool, false), Outbox::new(), Default::default());
+        let mut twin = Self {
+            node,
+            pool,
+            config,
+            out,
+            recorder,
+            inputs: 0,
+            is_fed: false,
+            has_freed_names: false,
+            sent,
+        };
+        twin.sweep();
+        Ok(twin)
+    }
+
+    pub(super) const fn has_freed_names(&self) -> bool {
+        self.has_freed_names
+    }
+
+    fn sweep(&mut self) {
+        let Self { node, pool, recorder, config, .. } = self;
+        let (before, mut sweeps) = (pool.names_len(), Sweeps::with_spare(config, 0));
+        sweeps.run((node, pool), &mut Evidence::new(), Some(recorder), || Instant::ZERO);
+        self.has_freed_names |= pool.names_len() < before;
+    }
+
+    /// Does what the original does. Returns whether it can go on.
+    pub(super) fn follow(&mut self, io: Io<'_>, node: &Node, pool: &Pool) -> Result<bool, String> {
+        match io {
+            Io::Input { now, .. } | Io::Call { now, .. } | Io::RejoinSeeds { now, .. } => {
+                Ok(self.feed(Instant::from_nanos(now), io))
+            }
+            Io::NoncesRenewed | Io::Stuck => Ok(false),
+            Io::Output(output) => {
+                self.sent[1].extend(datagram(output));
+                Ok(true)
+            }
+            Io::Drained if !std::mem::take(&mut self.is_fed) && node.deadline().is_none() => {
+                Ok(false)
+            }
+            Io::Drained => self.compare(node, pool),
+            _ => Ok(true),
+        }
+    }
+
+    /// Returns whether a recording can hold this call.
+    fn feed(&mut self, now: Instant, io: Io<'_>) -> bool {
+        let Self { node, pool, recorder, out, .. } = self;
+        let cx = &mut Cx { now, pool, out };
+        match io {
+            Io::Input { input, .. } => recorder.handle(node, copy_of(input), None, cx),
+            Io::RejoinSeeds { op, seeds, replays, .. } => {
+                node.rejoin_seeds(OpId(op), seeds, replays, cx);
+                recorder.seeds_rejoined(node, OpId(op), seeds.to_vec(), replays, out);
+            }
+            Io::Call { call: Call::TestPath(member), .. }
+                if node.member(member, cx.pool).is_some() =>
+            {
+                node.test_path(member, cx);
+                recorder.path_tested(node, member, out);
+            }
+            Io::Call { call: Call::MoveTo(addr), .. } => {
+                node.move_to(addr, cx);
+                recorder.moved(node, addr, out);
+            }
+            Io::Call { call: Call::PingUnsent, .. } => {
+                node.ping_unsent();
+                recorder.ping_unsent(node);
+            }
+            _ => return false,
+        }
+        while let Some(output) = out.pop() {
+            self.sent[0].extend(datagram(&output));
+        }
+        (self.inputs, self.is_fed) = (self.inputs + 1, true);
+        if self.inputs.is_multiple_of(SWEEP_EVERY) && self.node.deadline().is_some() {
+            self.sweep();
+        }
+        true
+    }
+
+    fn compare(&mut self, original: &Node, pool: &Pool) -> Result<bool, String> {
+        let rows = |node: &Node, pool: &Pool| {
+            let members = node.members(pool);
+            let row = |it: uwasa_core::node::MemberView<'_>| (it.id, it.status, it.profile.port);
+            Vec::from_iter(members.map(row))
+        };
+        // Random choices follow the order of the ids, and a member that returns may get the id of another.
+        if self.node.members(&self.pool).any(|it| pool.find(it.name) != Some(it.id)) {
+            return Ok(false);
+        }
+        let [own, wanted] = std::mem::take(&mut self.sent);
+        if own != wanted {
+            Err(format!("sends the datagrams {own:?}, and the original {wanted:?}"))
+        } else if rows(&self.node, &self.pool) != rows(original, pool) {
+            Err("has other members than the original".into())
+        } else if (self.node.deadline(), self.node.info()) != (original.deadline(), original.info())
+        {
+            Err("has other timers, clocks or queues than the original".into())
+        } else {
+            Ok(self.inputs < INPUTS_MAX)
+        }
+    }
+
+    /// Replays its recording.
+    pub(super) fn finish(self) -> Result<(), String> {
+        let Replayed { node, pool, evidence, divergences, .. } = replay(self.recorder)?;
+        if let Some(first) = divergences.first() {
+            return Err(format!("has a recording whose replay differs at {}", first.input));
+        }
+        let is_explained =
+            |name| evidence.explain(&node, &pool, name, &|_| String::new()).is_some();
+        let unexplained = node.members(&pool).find(|it| !is_explained(it.name));
+        unexplained.map_or(Ok(()), |it| Err(format!("has a recording that lacks {}", it.name)))
+    }
+}

@@ -1,0 +1,69 @@
+//! What the checkers of rate limits, certificates and the state check observe.
+
+use uwasa_sim_base::{Nanos, NodeIndex};
+
+/// Which rate limit the manual applies to a request.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum RequestClass {
+    Read,
+    Write,
+    Exempt,
+}
+
+/// A request has met the rate limits of an agent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Charge {
+    /// The time on the host's clock.
+    pub clock: Nanos,
+    pub class: RequestClass,
+    /// Otherwise it may have been free, as a retry or a hit in a view is.
+    pub is_sure: bool,
+    /// It is a blocking query by which a lock is watched.
+    pub has_priority: bool,
+    pub is_refused: bool,
+}
+
+/// A step of `auto_encrypt`. CAs are named by their ids.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum CertificateFact {
+    /// The stored CA changes, at the first server that applies it.
+    Stored(Option<u128>),
+    /// An operator asks for its deletion.
+    DeletionAsked,
+    /// This server signs for a client.
+    Signed {
+        client: NodeIndex,
+        /// When the request arrived, and how far the server had applied the log then.
+        began: Nanos,
+        applied: u64,
+        /// The certificate names only the client, under the trust domain of its CA.
+        has_proper_names: bool,
+    },
+    /// This client asks for a certificate.
+    Asks,
+    /// A server that it has reached has closed its connection before the greeting.
+    Refused,
+    /// It holds a new certificate of this CA.
+    Holds(u128),
+    /// Whether a running server would refuse its certificate, or it has none.
+    Lacks(bool),
+}
+
+/// One server in the answer to `consul operator raft verify`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Verified {
+    pub host: NodeIndex,
+    pub has_hash: bool,
+    pub is_diverged: bool,
+}
+
+/// A step of the comparison of the servers' states.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum StateFact {
+    /// Whether this server's state store has the key that `diverge` adds. At its start it has not.
+    HasStrayKey(bool),
+    /// The servers that this one takes for diverged. At its start there are none.
+    Suspects(Vec<NodeIndex>),
+    /// The answer to a request that began then.
+    Verified { began: Nanos, servers: Vec<Verified> },
+}

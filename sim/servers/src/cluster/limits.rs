@@ -1,0 +1,124 @@
+//! The rate limits of simulated agents, and the facts about the requests that meet them. The classes of requests are those of
+//! docs/consul/load.md, and share no code with the product.
+
+use uwasa_catalog::agent::{Output, RateLimits, Response};
+use uwasa_catalog::api::{self, Consistency, Mutation, Operation, Query};
+use uwasa_catalog::rpc::{Message, RpcRequest, RpcResponse};
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_engine::fact::guard::{Charge, RequestClass};
+use uwasa_sim_scenario::{Limits, NodeIndex, Servers};
+
+use super::{Cluster, Context};
+
+/// The words in every refusal.
+pub(crate) const EXCEEDED: &str = "rate limit exceeded";
+
+pub(super) fn settings(limits: Limits) -> RateLimits {
+    let [read, write, client] =
+        [limits.read, limits.write, limits.client].map(|it| it.map(|rate| rate * 1_000));
+    let Limits { is_permissive, client_burst, .. } = limits;
+    RateLimits { read, write, is_permissive, client, client_burst }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the enums are non-exhaustive")]
+fn classify(request: &RpcRequest, plan: &Servers, clock: u64) -> Charge {
+    use RequestClass::{Exempt, Read, Write};
+    let mut has_priority = false;
+    let (class, is_sure) = match request.bare() {
+        RpcRequest::Api(request) => match &request.operation {
+            Operation::Read(read) => {
+                has_priority = read.index > 0
+                    && read.consistency == Consistency::Consistent
+                    && matches!(read.query, Query::Key(_) | Query::Tree(_));
+                (Read, matches!(read.query, Query::Key(_) | Query::Value(_) | Query::Keys { .. }))
+            }
+            Operation::Write(write) => {
+                let is_limited = matches!(
+                    *write.0,
+                    Mutation::Key { .. } | Mutation::CreateSession(_) | Mutation::DestroySession(_)
+                );
+                (Write, is_limited)
+            }
+            // Of these, only a login is limited.
+            Operation::Acl(_) => (Write, false),
+            Operation::Changes => (Read, false),
+            _ => (Exempt, true),
+        },
+        RpcRequest::Dns(_) => (Read, !plan.views.caches_dns),
+        _ => (Exempt, true),
+    };
+    Charge { clock, class, is_sure, has_priority, is_refused: false }
+}
+
+/// Whether the limit of this node has caused a response. A forwarded refusal names another one.
+fn is_refusal(response: &Response, node: &str) -> bool {
+    let text = match response.rendered() {
+        Some(RpcResponse::Api(api::Reply { result: Err(error), .. })) => error.to_string(),
+        Some(RpcResponse::Done(Err(text))) => text.clone(),
+        Some(_) | None => return false,
+    };
+    text.contains(EXCEEDED) && text.contains(&format!(" of {node} allows"))
+}
+
+impl Cluster {
+    /// An agent is about to take a request. A server charges it at once, and a client when it calls a server.
+    pub(super) fn note_arrival(
+        &mut self,
+        host: NodeIndex,
+        request: &RpcRequest,
+        context: &Context<'_>,
+    ) {
+        if self.plan.guards.limits.is_some() {
+            let charge = classify(request, &self.plan, context.local(host).as_nanos());
+            self.process(host).into_iter().for_each(|it| it.arrival = Some(charge));
+        }
+    }
+
+    /// Looks for the refusal of the request that has just arrived, and for the calls and the later refusals of a client.
+    pub(super) fn note_output(&mut self, host: NodeIndex, output: &Output, context: &Context<'_>) {
+        if self.plan.guards.limits.is_none() {
+            return;
+        }
+        if let Output::Done(_, Ok(response)) | Output::Reply(_, _, response) = output {
+            return self.note_response(host, response, context);
+        }
+        let it = &mut self.hosts[host as usize];
+        if let Output::Send(_, Message::Call(_, request, _)) = output
+            && let Some(process) = it.process.as_mut().filter(|it| it.agent.server().is_none())
+        {
+            let charge = classify(request, &self.plan, context.local(host).as_nanos());
+            // Only a request that leaves at once is known not to be a retry.
+            let is_first = process.arrival.take_if(|it| it.is_sure && *it == charge).is_some();
+            self.facts.emit(host, ServerFact::Charged(Charge { is_sure: is_first, ..charge }));
+        }
+    }
+
+    pub(super) fn note_response(
+        &mut self,
+        host: NodeIndex,
+        response: &Response,
+        context: &Context<'_>,
+    ) {
+        let it = &mut self.hosts[host as usize];
+        let Some(process) = &mut it.process else { return };
+        if self.plan.guards.limits.is_some() && is_refusal(response, &it.context.node) {
+            let (clock, class) = (context.local(host).as_nanos(), RequestClass::Read);
+            let late =
+                Charge { clock, class, is_sure: false, has_priority: false, is_refused: true };
+            // A client may refuse a request that has waited, while it takes another.
+            let own = process.arrival.take_if(|_| process.agent.server().is_some());
+            let charge = own.map_or(late, |it| Charge { is_refused: true, ..it });
+            self.facts.emit(host, ServerFact::Charged(charge));
+            process.arrival.iter_mut().for_each(|it| it.is_sure = false);
+        }
+    }
+
+    /// The agent has not refused the request that has arrived.
+    pub(super) fn end_arrival(&mut self, host: NodeIndex) {
+        let Some(process) = self.process(host) else { return };
+        if let Some(mut charge) = process.arrival.take() {
+            charge.is_sure &= process.agent.server().is_some();
+            self.facts.emit(host, ServerFact::Charged(charge));
+        }
+    }
+}
