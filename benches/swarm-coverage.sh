@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Prints the share of the lines of `core` and `catalog` that `sim swarm` runs, and lists the others in
-# target/swarm-coverage/unreached.txt. It needs the LLVM tools of rustc's version, such as Debian's llvm-22.
+# target/swarm-coverage/unreached.txt. It fails if more than half of a file is unreached and benches/swarm-exempt.txt gives no
+# reason. It needs the LLVM tools of rustc's version, such as Debian's llvm-22.
 #   benches/swarm-coverage.sh [SCENARIOS]
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -25,7 +26,7 @@ seq 1 "$each" "$((each * jobs))" |
 "llvm-profdata-$llvm" merge --sparse "$out"/profiles/*.profraw --output "$out/all.profdata"
 
 "llvm-cov-$llvm" export --format lcov --skip-functions --instr-profile "$out/all.profdata" "$out/release/sim" core catalog |
-  awk -F '[:,]' -v root="$PWD/" -v list="$out/unreached.txt" '
+  awk -F '[:,]' -v root="$PWD/" -v list="$out/unreached.txt" -v files="$out/files.txt" '
     /^SF:/ {
       file = substr($0, 4 + length(root))
       group = file
@@ -35,5 +36,20 @@ seq 1 "$each" "$((each * jobs))" |
       close(file)
     }
     /^DA:/ { all[group]++; if ($3 > 0) run[group]++; else print file ":" $2 ":" source[$2] > list }
+    /^LF:/ { found = $2 }
+    /^LH:/ { print file, $2, found > files }
     END { for (group in all) printf "%-32s %5d of %5d lines %5.1f %%\n", group, run[group], all[group], 100 * run[group] / all[group] }' |
   sort
+
+mapfile -t exempt < <(awk '/^[^# ]/ { print $1 }' benches/swarm-exempt.txt)
+status=0
+for path in "${exempt[@]}"; do
+  [ -e "$path" ] || { echo "benches/swarm-exempt.txt lists $path, which does not exist" >&2; status=1; }
+done
+while read -r file run all; do
+  ((2 * run < all)) || continue
+  for path in "${exempt[@]}"; do [[ $file != "$path"* ]] || continue 2; done
+  echo "the swarm runs only $run of the $all lines of $file: draw what it does, or give a reason in benches/swarm-exempt.txt" >&2
+  status=1
+done < "$out/files.txt"
+exit "$status"

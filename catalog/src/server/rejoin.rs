@@ -88,7 +88,9 @@ impl Server {
             return Ok(());
         }
         // The successor may have listed this server just before it restarted with a new name, address or volume.
-        let former = self.former_place.filter(|_| self.new_owner.is_some());
+        // If another process still runs there, this one is a clone.
+        let is_taken = |place| self.roster.living().any(|it| it.place == Some(place));
+        let former = self.former_place.filter(|it| self.new_owner.is_some() && !is_taken(*it));
         let former = former.map(|place| Hello { place: Some(place), ..own.clone() });
         let mut ids = own.stored_id.into_iter().chain([own.id]);
         let found = ids.find_map(|id| {

@@ -44,7 +44,10 @@ fn compare(text: &str, seed: u64) -> Option<[SeedResult; 2]> {
         let run = Simulation::observed(&spec, seed, &Options::default(), Some(observer)).finish();
         let result = run.into_root().result;
         let totals = Totals { datagram_bytes: 0, stream_bytes: 0, ..result.totals };
-        (format!("{changes:?} {totals:?} {:?} {:?}", result.invariants, result.verdicts), result)
+        // That invariant needs exact bytes.
+        let invariants =
+            Vec::from_iter(result.invariants.iter().filter(|it| it.name != "checkpoints"));
+        (format!("{changes:?} {totals:?} {invariants:?} {:?}", result.verdicts), result)
     });
     assert_eq!(exact.0, sampled.0, "seed {seed} of:\n{text}");
     Some([exact.1, sampled.1])

@@ -86,9 +86,9 @@ const FOUND: [(&str, u64, &str, &str); 9] = [
     ("reads_without_majority", 145, "fault server cut from servers", "linearizable"),
     ("answers_before_sync", 1, "servers", "durability"),
     ("forgets_vote", 273, "servers", "one_leader"),
-    ("gives_lock_twice", 4, "clients that lock", "one_holder"),
+    ("gives_lock_twice", 8, "clients that lock", "one_holder"),
     ("torn_after_commit", 243, "fault torn write after a cut", "acknowledged"),
-    ("zeroed_block", 189, "fault zeroed block", "acknowledged"),
+    ("zeroed_block", 238, "fault zeroed block", "acknowledged"),
     ("restore_new_cluster_watch", 23, "work restore in a new cluster", "indexes"),
     ("client_of_cut_server", 247, "fault server cut from servers", "progress"),
 ];

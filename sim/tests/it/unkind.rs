@@ -107,12 +107,12 @@ fn each_released_bug_of_servers_shows_in_a_small_world_that_passes_without_it() 
 #[ignore = "runs in `cargo campaigns`"]
 fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
     let bugs = [
-        ("raft_late_append", 21, "fault Raft messages late"),
+        ("raft_late_append", 481, "fault Raft messages late"),
         ("cloned_server_disk", 330, "incident cloned disk"),
         ("new_servers_bootstrap_again", 153, "incident servers behind a firewall"),
         ("pruned_server_still_votes", 46, "incident dead server forced out"),
         ("lease_mixed_timeouts", 51, "incident timeouts half changed"),
-        ("dns_from_full_follower", 9, "lookups beside a follower that lags"),
+        ("dns_from_full_follower", 24, "lookups beside a follower that lags"),
         ("election_on_slow_disks", 533, "incident throttled disks"),
         ("old_servers_boot_again", 37, "operation: the originals of moved servers boot"),
         (
@@ -122,7 +122,7 @@ fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
         ),
         ("recover_stays_armed", 443, "operation: recovery at the wrong time"),
         ("primary_rebuilt_acls", 18, "ACL primary datacenter rebuilt"),
-        ("revoked_right_returns", 231, "ACL client cut off"),
+        ("revoked_right_returns", 178, "ACL client cut off"),
         ("retired_seed_reused", 92, "fault seed address reused"),
     ];
     bugs.par_iter().for_each(|&(name, seed, label)| {

@@ -340,6 +340,15 @@ pub enum ServerFact {
     /// An operator confirms the move of this running server.
     #[doc(hidden)]
     MoveConfirmed,
+    /// The rate limit of a server has refused a blocking query or a subscription of this host.
+    #[doc(hidden)]
+    QueryRefused,
+    /// This moved server is the first to go on under a new cluster id.
+    #[doc(hidden)]
+    NewClusterId,
+    /// The node of this host, or an instance there, has changed after the index of the list of checks, although a check applies to it.
+    #[doc(hidden)]
+    CheckListLags { host: NodeIndex },
     /// A request of an `api` client is over.
     #[doc(hidden)]
     Api(std::sync::Arc<super::api::ApiCall>),

@@ -15,6 +15,9 @@ pub enum ViewFact {
     /// The ages that the agents report for the views of the next `Behind`.
     #[doc(hidden)]
     Ages(Vec<Nanos>),
+    /// Like `Behind`, for the views of known services that the agent no longer follows.
+    #[doc(hidden)]
+    Unfollowed(Vec<(NodeIndex, String, u64)>),
 }
 
 /// What the headers of an answer say.

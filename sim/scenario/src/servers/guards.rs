@@ -76,6 +76,9 @@ fn limits(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Limits> {
         client_burst: number("rpc_max_burst").unwrap_or(BURST),
     };
     table.finish(&[("request_limits", "write its keys directly into `limits`")], problems);
+    if limits.read.or(limits.write).or(limits.client).is_none() {
+        field.refuse("limits nothing: add read_rate, write_rate or rpc_rate", problems);
+    }
     Some(limits)
 }
 
@@ -154,6 +157,11 @@ pub(super) fn check(
     {
         let remedy = "use lowercase letters, digits and hyphens";
         refuse(format!("\"{name}\" cannot be the identity of a token: {remedy}"));
+    }
+    if let Some(name) = guards.services_with_tokens.intersection(&servers.unfiled).next() {
+        refuse(format!(
+            "service \"{name}\" has token = true, which needs a file: remove file = false"
+        ));
     }
     let mut registered = servers.actions.iter().filter_map(|it| {
         let ActionKind::Edit(Edit::Register(service)) = it.kind else { return None };

@@ -126,6 +126,8 @@ pub(super) struct Process {
     pub(super) reported: Reported,
     /// With rate limits: the request that the agent is taking.
     pub(super) arrival: Option<Charge>,
+    /// Under rate limits: the calls that block at a server.
+    pub(super) queries: BTreeSet<u64>,
     pub(super) is_provisioning: bool,
     /// `None` without `auto_encrypt`.
     pub(super) tls: Option<Box<Tls>>,
@@ -154,6 +156,7 @@ impl Process {
             revision: None,
             reported: Reported::default(),
             arrival: None,
+            queries: Default::default(),
             is_provisioning: false,
             tls: plan.guards.certificate_lifetime.map(|_| Box::default()),
             refused: BTreeMap::new(),

@@ -110,6 +110,15 @@ fn listed(store: &Store, node: &str, service: &str) -> Option<Health> {
     Some(worst(checks.map(|row| row.check.status.as_str())))
 }
 
+/// Whether a blocking query on `health/state` would miss the last change of a node, or of an instance there.
+fn check_list_lags(store: &Store, node: &str) -> bool {
+    let (checks, index) = (store.checks(), store.checks().index());
+    let applies = |id: &str| [id, ""].iter().any(|id| checks.of_service(node, id).next().is_some());
+    store.services().of_node(node).any(|it| it.modify_index > index && applies(&it.service.id))
+        || store.nodes().get(node).is_some_and(|it| it.modify_index > index)
+            && checks.of_node(node).next().is_some()
+}
+
 /// The API redirects paths with empty or dot segments, so a key such as `/a` is stored under an escaped name.
 pub(super) fn stored_key(key: &str) -> String {
     let path = format!("/{key}");
@@ -187,6 +196,10 @@ impl Ledger {
     pub(super) fn history_of(&mut self, cluster: ClusterId, continues: bool) -> ClusterId {
         let current = self.clusters.last().copied().filter(|_| continues);
         *self.histories.entry(cluster).or_insert(current.unwrap_or(cluster))
+    }
+
+    pub(super) fn knows(&self, cluster: ClusterId) -> bool {
+        self.histories.contains_key(&cluster)
     }
 
     /// All servers were rolled back, so they begin another history.
@@ -382,6 +395,9 @@ impl Ledger {
                 facts.emit(server, ServerFact::Stored { host, item, health });
             },
         );
+        if check_list_lags(store, name) {
+            facts.emit(server, ServerFact::CheckListLags { host });
+        }
         let is_rewritten = std::mem::take(writes) > 1;
         for (service, before) in instances {
             if is_rewritten {

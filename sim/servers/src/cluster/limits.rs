@@ -52,12 +52,28 @@ fn classify(request: &RpcRequest, plan: &Servers, clock: u64) -> Charge {
 
 /// Whether the limit of this node has caused a response. A forwarded refusal names another one.
 fn is_refusal(response: &Response, node: &str) -> bool {
-    let text = match response.rendered() {
-        Some(RpcResponse::Api(api::Reply { result: Err(error), .. })) => error.to_string(),
-        Some(RpcResponse::Done(Err(text))) => text.clone(),
-        Some(_) | None => return false,
+    response
+        .rendered()
+        .and_then(refusal)
+        .is_some_and(|it| it.contains(&format!(" of {node} allows")))
+}
+
+fn refusal(response: &RpcResponse) -> Option<String> {
+    let text = if let RpcResponse::Api(api::Reply { result: Err(error), .. }) = response {
+        error.to_string()
+    } else if let RpcResponse::Done(Err(text)) = response {
+        text.clone()
+    } else {
+        return None;
     };
-    text.contains(EXCEEDED) && text.contains(&format!(" of {node} allows"))
+    text.contains(EXCEEDED).then_some(text)
+}
+
+/// Whether a request is a blocking query or a subscription.
+fn blocks(request: &RpcRequest) -> bool {
+    let RpcRequest::Api(request) = request.bare() else { return false };
+    matches!(&request.operation, Operation::Read(read) if read.index > 0)
+        || matches!(request.operation, Operation::Changes)
 }
 
 impl Cluster {
@@ -83,6 +99,11 @@ impl Cluster {
             return self.note_response(host, response, context);
         }
         let it = &mut self.hosts[host as usize];
+        if let Output::Send(_, Message::Call(id, request, _)) = output
+            && let Some(process) = it.process.as_mut().filter(|_| blocks(request))
+        {
+            process.queries.insert(*id);
+        }
         if let Output::Send(_, Message::Call(_, request, _)) = output
             && let Some(process) = it.process.as_mut().filter(|it| it.agent.server().is_none())
         {
@@ -90,6 +111,15 @@ impl Cluster {
             // Only a request that leaves at once is known not to be a retry.
             let is_first = process.arrival.take_if(|it| it.is_sure && *it == charge).is_some();
             self.facts.emit(host, ServerFact::Charged(Charge { is_sure: is_first, ..charge }));
+        }
+    }
+
+    /// A server's reply to a call of this host has arrived.
+    pub(super) fn note_reply(&mut self, host: NodeIndex, id: u64, response: &RpcResponse) {
+        if self.process(host).is_some_and(|it| it.queries.remove(&id))
+            && refusal(response).is_some()
+        {
+            self.facts.emit(host, ServerFact::QueryRefused);
         }
     }
 

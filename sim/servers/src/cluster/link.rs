@@ -118,6 +118,9 @@ impl Cluster {
             {
                 self.note_arrival(host, request, context);
             }
+            Readable::Receive(_, _, Some(Message::Reply(id, response))) => {
+                self.note_reply(host, *id, response)
+            }
             Readable::Accept(..) | Readable::Connected(..) | Readable::Receive(..) => {}
         }
         let Some(process) = &mut self.hosts[host as usize].process else { return };

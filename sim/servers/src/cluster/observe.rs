@@ -180,6 +180,9 @@ impl Cluster {
             return false;
         };
         let (store, index) = (replica.store(), replica.store().index());
+        if it.disk.has_moved && !self.ledger.knows(cluster) {
+            facts.emit(host, ServerFact::NewClusterId);
+        }
         let (cluster, mut applied) =
             (self.ledger.history_of(cluster, it.disk.has_moved), reported.reached);
         if reported.cluster.replace(cluster) != Some(cluster) {

@@ -162,17 +162,24 @@ impl Cluster {
 
     fn sweep_views(&mut self, context: &Context<'_>) {
         self.views.next_sweep = self.facts.now + SECOND;
-        let (mut behind, mut ages) = (Vec::new(), Vec::new());
+        let (mut behind, mut ages, mut unfollowed) = (Vec::new(), Vec::new(), Vec::new());
         for &host in self.views.compared.keys() {
             let Some(agent) = self.hosts[host as usize].agent() else { continue };
             for (view, is_used) in agent.view_states() {
-                if is_used && self.views.difference(&view, &self.ledger.committed).is_some() {
-                    behind.push((host, format!("{:?}", view.topic), view.store.index()));
-                    ages.push(view.age(context.local(host)));
+                let is_kept = matches!(view.topic, Topic::Service(_))
+                    && view.store.services().all().next().is_some();
+                if !(is_used || is_kept)
+                    || self.views.difference(&view, &self.ledger.committed).is_none()
+                {
+                    continue;
                 }
+                let list = if is_used { &mut behind } else { &mut unfollowed };
+                list.push((host, format!("{:?}", view.topic), view.store.index()));
+                ages.extend(is_used.then(|| view.age(context.local(host))));
             }
         }
         self.facts.emit(0, ServerFact::View(ViewFact::Ages(ages)));
         self.facts.emit(0, ServerFact::View(ViewFact::Behind(behind)));
+        self.facts.emit(0, ServerFact::View(ViewFact::Unfollowed(unfollowed)));
     }
 }

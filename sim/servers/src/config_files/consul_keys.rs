@@ -26,7 +26,7 @@ pub(super) enum Meaning {
 use Meaning::{Cluster, Gossip, Join, Nothing};
 
 /// The first match counts. A final `*` matches any rest.
-const MEANINGS: [(Meaning, &[&str]); 19] = [
+const MEANINGS: [(Meaning, &[&str]); 21] = [
     (
         Nothing("the scenario's token clients switch ACLs on"),
         &["acl*", "enable_acl_replication", "primary_datacenter"],
@@ -93,15 +93,12 @@ const MEANINGS: [(Meaning, &[&str]); 19] = [
     ),
     (
         Nothing("connections have no TLS"),
-        &[
-            "ca_*",
-            "cert_file",
-            "key_file",
-            "tls*",
-            "verify_*",
-            "enable_agent_tls_for_checks",
-            "auto_encrypt.*",
-        ],
+        &["ca_*", "cert_file", "key_file", "tls*", "verify_*", "enable_agent_tls_for_checks"],
+    ),
+    (Nothing("set agent.auto_encrypt in the scenario instead"), &["auto_encrypt.*"]),
+    (
+        Nothing("set agent.limits in the scenario instead"),
+        &["limits.request_limits*", "limits.rpc_rate", "limits.rpc_max_burst"],
     ),
     (Nothing(API), &["ui*", "http_config.*", "limits.*", "default_query_time", "max_query_time"]),
     (Nothing(ANSWERS), &["domain", "alt_domain", "recursors", "dns_config.*"]),

@@ -79,7 +79,7 @@ pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Gener
     let mut operator = draws.of(OPERATIONS);
     let operations = || operator.percent(chance(17)).then_some(operations::SEQUENCE);
     let mut reader = draws.of(MANUAL);
-    let manual = || reader.percent(chance(18)).then(|| reader.pick(&manual::ALL));
+    let manual = || reader.percent(chance(21)).then(|| reader.pick(&manual::ALL));
     let incident = incident.or_else(corner).or_else(operations).or_else(manual).filter(fits);
     let size = size(&mut draws.of(SIZE), incident, bounds, &mut labels);
     let mut times = draws.of(TIMES);
@@ -117,6 +117,7 @@ pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Gener
     super::logins::draw(&draws, &mut draft);
     if is_alone {
         end = super::guards::draw(&draws, size, end, &mut shape.top, &mut services, &mut draft);
+        end = super::epilogue::draw(&draws, size, end, &mut services, &mut draft);
     }
     let mut document = Document(table([
         ("title", Value::String(format!("Swarm with servers, seed {seed}"))),

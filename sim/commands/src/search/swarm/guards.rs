@@ -62,7 +62,7 @@ fn limits(dice: &mut Dice, size: Size, draft: &mut Draft) -> Table {
     draft.labels.insert("rate limits");
     let mut limits = Table::new();
     for key in ["read_rate", "write_rate", "rpc_rate"] {
-        if dice.percent(60) {
+        if dice.percent(60) || key == "rpc_rate" && limits.is_empty() {
             limits.insert(key.into(), whole(dice.pick(&[2, 5, 10, 30])));
         }
     }

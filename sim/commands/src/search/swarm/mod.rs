@@ -17,6 +17,7 @@ mod draft;
 mod draw;
 #[cfg(test)]
 mod drawn;
+mod epilogue;
 mod faults;
 mod federation;
 mod guards;

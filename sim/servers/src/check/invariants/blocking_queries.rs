@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::{Finding, Map};
-use uwasa_sim_engine::fact::guard::{Charge, RequestClass};
 use uwasa_sim_engine::fact::{CallResult, Moment, ServerFact, Watch};
 use uwasa_sim_scenario::{Nanos, NodeIndex, Watched};
 
@@ -47,8 +46,8 @@ pub(super) struct Checker {
     pending: BTreeMap<(Watched, u32), Pending>,
     /// When the current cluster became the only one. Indexes from before mean nothing to it.
     cluster_since: Option<Nanos>,
-    /// When a server last refused a read. A query that has moved to it tries again until `read_rate` admits it.
-    refused_at: Nanos,
+    /// When a server last refused a blocking query of each host. One that has moved there tries again until `read_rate` admits it.
+    refused_at: Map<NodeIndex, Nanos>,
     stranded: stranded::Stranded,
 }
 
@@ -80,7 +79,8 @@ impl Checker {
             return None;
         }
         let (host, (_, led)) = (truth.host(query.host), truth.stable_leader()?);
-        let changed = query.restored_at.or(query.outdated_since)?.max(self.refused_at);
+        let refused = self.refused_at.get(&query.host).copied().unwrap_or(0);
+        let changed = query.restored_at.or(query.outdated_since)?.max(refused);
         let stable = host.reached_since?.max(host.misled_at).max(led);
         let mut deadline = changed.max(stable).saturating_add(truth.deadline(2));
         if let Some(served) = host.served_since {
@@ -123,11 +123,7 @@ impl ClusterChecker for Checker {
                     .values_mut()
                     .for_each(|it| it.restored_at = it.restored_at.or(Some(moment.at)));
             }
-            ServerFact::Charged(Charge { class: RequestClass::Read, is_refused: true, .. })
-                if truth.host(moment.node).has_replica =>
-            {
-                self.refused_at = moment.at;
-            }
+            ServerFact::QueryRefused => _ = self.refused_at.insert(moment.node, moment.at),
             ServerFact::WatchBegan(watch) => self.begin(moment, *watch),
             ServerFact::Changed { target, version } => {
                 self.change(moment.at, *target, version.content)

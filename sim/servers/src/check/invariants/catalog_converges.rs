@@ -82,9 +82,13 @@ fn is_blocked(host: NodeIndex, item: &Item, row: &Row, truth: &Truth) -> bool {
         }
     };
     let mut services = (0..).zip(&truth.plan.services);
-    // Without its agent token, a client sees none of its rows.
-    row.held.is_none() && !truth.host(host).is_server && !truth.token(host, None).0
-        || services.any(|(service, it)| is_its(&it.name) && !truth.token(host, Some(service)).0)
+    match row.held {
+        // A removal goes with the agent token, without which a client sees none of its rows.
+        None => !truth.host(host).is_server && !truth.token(host, None).0,
+        Some(_) => {
+            services.any(|(service, it)| is_its(&it.name) && !truth.token(host, Some(service)).0)
+        }
+    }
 }
 
 impl Checker {

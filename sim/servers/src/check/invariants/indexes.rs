@@ -3,6 +3,7 @@
 //! - A server's applied index does not decrease, except across a power cut or damage. A kill may cost the last moments,
 //!   whose commit index was not stored yet.
 //! - Each change of a key or service gets a higher index than the one before.
+//! - So does the list of checks, with each change of a node or instance to which a check applies.
 //! - A restore, and every write after it, gets an index above all earlier ones and all in the backup.
 //! - A blocking query that is not stale returns no lower index than the one before, except after a restore.
 
@@ -151,6 +152,9 @@ impl ClusterChecker for Checker {
             ServerFact::InCluster(_) if truth.replaced_at == Some(at) => {
                 (self.highest, self.floor) = (0, 0)
             }
+            ServerFact::CheckListLags { host } => finding.violate(at, || {
+                format!("{} or an instance there has changed, but the list of checks has kept its index", truth.name(*host))
+            }),
             ServerFact::BackedUp { backup, index } => drop(self.backups.insert(*backup, *index)),
             ServerFact::RestoreBegan { backup } => {
                 // Of overlapping restores, either may be the next to commit.

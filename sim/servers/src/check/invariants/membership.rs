@@ -17,6 +17,8 @@ const ELECTIONS: u64 = 10;
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     had_learners: bool,
+    /// The servers whose removal an operator has asked for, until it happens.
+    removals: Vec<NodeIndex>,
     silent: replacement::Silent,
     /// The ticks so far in a row at which the configuration was wrong: when they began, and the leader's gossip then.
     wrong: Option<(Nanos, Vec<Option<MemberStatus>>)>,
@@ -74,15 +76,19 @@ fn pending(
 impl ClusterChecker for Checker {
     fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         self.silent.observe(moment, fact, truth, finding);
+        self.removals.extend(matches!(fact, ServerFact::RemovalAsked).then_some(moment.node));
         let ServerFact::Membership { voters, learners } = fact else { return };
         let had_learners = std::mem::replace(&mut self.had_learners, !learners.is_empty());
         let Some(before) = truth.membership.history().nth(1) else { return };
+        let is_gone = |it: &mut NodeIndex| before.contains(it) && !voters.contains(it);
+        let asked = Vec::from_iter(self.removals.extract_if(.., is_gone));
         finding.exercise();
         // A learner replaces a silent voter, which goes first.
         if had_learners || !learners.is_empty() || voters.len() >= before.len() {
             return;
         }
-        let gone = before.iter().filter(|it| !voters.contains(it)).map(|it| truth.host(*it));
+        let gone = before.iter().filter(|it| !voters.contains(it) && !asked.contains(it));
+        let gone = gone.map(|it| truth.host(*it));
         for host in gone.filter(|host| !host.has_retired) {
             let is_well =
                 host.linked_since.is_some_and(|since| moment.at - since > truth.deadline(0));

@@ -1,6 +1,8 @@
 //! One cluster runs at a time, and a new one has every entry that the last one committed. This holds whoever is to blame,
 //! unless the scenario declares the damage.
 
+mod successors;
+
 use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::fact::{Moment, ServerFact};
 use uwasa_sim_scenario::{Action, ActionKind, Damage, Nanos, NodeIndex, Role};
@@ -16,6 +18,7 @@ pub(super) struct Checker {
     recovered: Option<u64>,
     recoveries: usize,
     has_lost: bool,
+    successors: successors::Successors,
 }
 
 impl Checker {
@@ -44,6 +47,9 @@ impl ClusterChecker for Checker {
         truth: &Truth,
         finding: &mut Finding,
     ) {
+        if let Some(flaw) = self.successors.observe(Moment { at, node }, fact, truth) {
+            finding.violate(at, || format!("{} {flaw}", truth.name(node)));
+        }
         match *fact {
             ServerFact::Agreed(entry) if truth.is_current(node) => {
                 self.committed = self.committed.max((entry.index, entry.term));

@@ -2,6 +2,8 @@
 //!
 //! The first rests on each server voting once per term, so a server must remember the term of its last vote.
 
+mod cold;
+
 use uwasa_catalog::raft::Ballot;
 use uwasa_sim_engine::check::{Finding, Map};
 use uwasa_sim_engine::fact::{DiskDamage, Moment, ServerFact};
@@ -15,6 +17,7 @@ pub(super) struct Checker {
     leaders: Map<(Option<u64>, u64), NodeIndex>,
     /// The term of each server's last vote, for itself or another.
     votes: Map<NodeIndex, u64>,
+    cold: cold::Cold,
 }
 
 impl ClusterChecker for Checker {
@@ -25,6 +28,9 @@ impl ClusterChecker for Checker {
         truth: &Truth,
         finding: &mut Finding,
     ) {
+        if let Some(flaw) = self.cold.observe(fact, truth) {
+            finding.violate(at, || format!("{} {flaw}", truth.name(node)));
+        }
         match fact {
             ServerFact::Leads { term } => {
                 finding.exercise();

@@ -57,7 +57,8 @@ impl ClusterChecker for Checker {
         let error = match result {
             CallResult::Timeout => "timeout",
             // `rate_limits` judges whether the refusal is right.
-            CallResult::Error(error) if !error.contains(EXCEEDED) => error,
+            CallResult::Error(error) if error.contains(EXCEEDED) => return,
+            CallResult::Error(error) => error,
             _ => {
                 self.streaks.remove(client);
                 if served.is_some() && *result == CallResult::Ok {

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::fact::{Moment, ServerFact, ViewFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
@@ -15,6 +16,40 @@ pub(super) struct Checker {
     /// Since when each view has been behind at the same index.
     behind: BTreeMap<(NodeIndex, String, u64), Nanos>,
     ages: Vec<Nanos>,
+    unfollowed: BTreeMap<(NodeIndex, String, u64), Nanos>,
+}
+
+/// A view that is not followed is fetched this long after its last read, and whenever that time has doubled.
+const RECHECK: Nanos = 120 * SECOND;
+
+impl Checker {
+    /// Returns a view whose recheck is overdue. Its last read was before the change, and after the start of the run.
+    fn overdue(
+        &mut self,
+        at: Nanos,
+        views: &[(NodeIndex, String, u64)],
+        truth: &Truth,
+    ) -> Option<String> {
+        let before = std::mem::take(&mut self.unfollowed);
+        // A recheck is refused if the reader's token is gone, or above a rate limit.
+        (truth.has_one_history()
+            && truth.plan.tokens.is_empty()
+            && !truth.plan.guards.has_agent_tokens
+            && truth.plan.guards.limits.is_none())
+        .then_some(())?;
+        for view @ (host, name, _) in views.iter().filter(|it| truth.is_clock_true(it.0, 0)) {
+            let since = before.get(view).copied().unwrap_or(at);
+            let due = |from: Nanos| from.saturating_add(from.max(RECHECK) + truth.deadline(2));
+            if reachable(*host, since, truth).is_some_and(|from| due(from) < at) {
+                let (host, time) = (truth.name(*host), seconds(at - since));
+                return Some(format!(
+                    "on {host}, the view of {name} is not fetched again, {time} after a change"
+                ));
+            }
+            self.unfollowed.insert(view.clone(), since);
+        }
+        None
+    }
 }
 
 /// From when on the agent could have learned of a change.
@@ -47,6 +82,11 @@ impl ClusterChecker for Checker {
                 finding.violate(at, || format!("on {}, the view of {flaw}", truth.name(node)));
             }
             ServerFact::View(ViewFact::Ages(ages)) => self.ages.clone_from(ages),
+            ServerFact::View(ViewFact::Unfollowed(views)) => {
+                if let Some(flaw) = self.overdue(at, views, truth) {
+                    finding.violate(at, || flaw);
+                }
+            }
             ServerFact::View(ViewFact::Behind(views)) => {
                 let mut ages = self.ages.iter();
                 let before = std::mem::take(&mut self.behind);

@@ -85,6 +85,8 @@ pub(crate) struct Host {
     pub(crate) has_retired: bool,
     /// The servers that its present process has seen leave, and not return.
     pub(crate) saw_leave: Vec<NodeIndex>,
+    /// If it is a server: the members that its present process has seen join, and not fail or leave since.
+    pub(crate) saw_join: BTreeSet<NodeIndex>,
     /// The members that its gossip shows as failed or left, and when that last changed.
     pub(crate) gone: BTreeSet<NodeIndex>,
     pub(crate) gone_at: Nanos,
@@ -188,6 +190,7 @@ impl Truth {
             late_until: 0,
             has_retired: false,
             saw_leave: Vec::new(),
+            saw_join: BTreeSet::new(),
             gone: BTreeSet::new(),
             gone_at: 0,
             gossip: None,
@@ -355,7 +358,6 @@ impl Truth {
                 (host.lacks_certificate, host.served_since, host.reached_since) =
                     (lacks, None, None);
             }
-            ServerFact::RemovalAsked => self.hosts[node as usize].has_retired = true,
             ServerFact::MoveConfirmed => self.hosts[node as usize].is_confirmed = true,
             _ => self.observe_host(at, node, fact),
         }
@@ -556,11 +558,14 @@ impl Truth {
         }
         match fact {
             Fact::LeaveAsked => (host.has_retired, host.linked_ticks) = (true, 0),
-            Fact::Started { .. } => (host.saw_leave, host.gone) = Default::default(),
+            Fact::Started { .. } => (host.saw_leave, host.saw_join, host.gone) = Default::default(),
             Fact::Event(Event::Members(event))
                 if host.is_server && event.kind != MemberEventKind::Reap =>
             {
                 for member in event.members.iter().filter(|it| it.node.0 < self.plan.hosts()) {
+                    host.saw_join.remove(&member.node.0);
+                    host.saw_join
+                        .extend((member.status == MemberStatus::Alive).then_some(member.node.0));
                     host.saw_leave.retain(|it| *it != member.node.0);
                     host.saw_leave
                         .extend((member.status == MemberStatus::Left).then_some(member.node.0));

@@ -30,7 +30,7 @@ const KINDS: [Kind; 20] = [
     ("fault leader crashes", 15, 3, crash),
     ("fault leader killed", 8, 3, kill),
     ("fault leader paused", 12, 2, pause),
-    ("fault server cut from servers", 16, 2, cut),
+    ("fault server cut from servers", 22, 2, cut),
     ("fault cut leader with a slow clock", 5, 1, slow_clock),
     ("fault torn write", 10, 3, tear),
     ("fault torn write after a cut", 8, 1, tear_after_cut),
@@ -180,7 +180,7 @@ fn cut(dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
         return false;
     }
     let (at, mut until) = window(dice, draft, 1_000, 10_000);
-    if dice.percent(25) {
+    if dice.percent(45) {
         until = at + LONG_CUT;
         draft.calm = draft.calm.max(until);
     }

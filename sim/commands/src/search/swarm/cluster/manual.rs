@@ -10,7 +10,9 @@ use crate::search::swarm::draft::{Draft, name};
 use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
 use crate::search::swarm::views::OUTAGE;
 
-pub(super) const ALL: [Incident; 8] = [
+pub(super) const TWO_RECOVERIES: &str = "procedure: a second server recovers";
+
+pub(super) const ALL: [Incident; 9] = [
     Incident::new("procedure: an empty server has bootstrap = true", 0, bootstrap_again),
     Incident::new("procedure: growth from one server", 2, grow).with_one_server(),
     Incident::new("procedure: growth is interrupted", 2, grow_badly).with_one_server(),
@@ -18,6 +20,7 @@ pub(super) const ALL: [Incident; 8] = [
     Incident::new("procedure: an outdated server moves", 0, move_outdated),
     Incident::new("procedure: the move of a clone is confirmed", 1, confirm_clone),
     Incident::new("procedure: rollback with the newest server first", 0, roll_back),
+    Incident::new(TWO_RECOVERIES, 0, recover_twice),
     Incident::new(OUTAGE, 2, outage),
 ];
 
@@ -66,6 +69,8 @@ fn move_two(mut at: Nanos, dice: &mut Dice, _: Size, draft: &mut Draft) -> Nanos
         at += dice.time(10 * MILLISECOND, 2 * SECOND);
         draft.fault(at, [("move_disk", host.as_str().into()), ("to", spare.as_str().into())]);
     }
+    // They must go on waiting when gossip has given up on the third.
+    at += dice.pick(&[0, 20]) * SECOND;
     for spare in spares {
         at += dice.time(SECOND / 10, 6 * SECOND);
         draft.work(at, [("confirm_move", spare.into())]);
@@ -117,6 +122,19 @@ fn roll_back(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos
     draft.fault(end + 2 * SECOND, [("restart", texts([newest, second]))]);
     draft.fault(end + 10 * SECOND, [("restart", last.into())]);
     end + 18 * SECOND
+}
+
+/// The operator runs the command on each survivor, and empties the second only later.
+fn recover_twice(at: Nanos, dice: &mut Dice, _: Size, draft: &mut Draft) -> Nanos {
+    draft.labels.insert(OPERATIONS_LABEL);
+    let (hosts, second) = (cast(dice), at + dice.time(10 * SECOND, 15 * SECOND));
+    draft.fault(at, [("crash", texts(&hosts))]);
+    for (at, host) in [at + SECOND, second].into_iter().zip(&hosts) {
+        draft.work(at, [("recover", host.as_str().into()), ("restart", false.into())]);
+        draft.fault(at + SECOND, [("restart", host.as_str().into())]);
+    }
+    draft.fault(second + 10 * SECOND, [("replace_server", texts(&hosts[1..]))]);
+    second + AFTERMATH
 }
 
 /// The servers lose their quorum, and then a host with an instance dies, which only gossip can tell the readers of a view.

@@ -17,7 +17,7 @@ pub(super) const DATA_LOSS: &str = "operations that may lose data";
 /// A graceful leave is over by then.
 const LEAVE: Nanos = 12 * SECOND;
 
-/// The seeds and the autopilot of a deployment. Only a rollback may lose data.
+/// The seeds and the autopilot of a deployment. Only a rollback or a recovery may lose data.
 pub(super) fn configure(dice: &mut Dice, draft: &Draft, top: &mut Table) {
     let start = [("kind", "cold".into()), ("join", texts(["*"])), ("retry", span(SECOND))];
     top.insert("start".into(), Value::Table(table(start)));
@@ -32,6 +32,8 @@ pub(super) fn configure(dice: &mut Dice, draft: &Draft, top: &mut Table) {
     }
     if draft.labels.contains(DATA_LOSS) {
         servers.insert("allow".into(), texts(["data_loss"]));
+    } else if draft.labels.contains(super::manual::TWO_RECOVERIES) {
+        servers.insert("allow".into(), texts(["data_loss", "split_brain"]));
     }
 }
 

@@ -16,7 +16,7 @@ const MOVE: Nanos = 35 * SECOND;
 pub(super) fn draw(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
     let back = match dice.index(5) {
         0 | 1 => originals(at, dice, size, draft),
-        2 => copies(at, size, draft),
+        2 => copies(at, dice, size, draft),
         _ => recovery(at, dice, draft),
     };
     let end = back + 20 * SECOND;
@@ -65,7 +65,7 @@ fn originals(mut at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> N
 }
 
 /// A staging cluster starts on copies of all disks, and later reaches the network of the original.
-fn copies(at: Nanos, size: Size, draft: &mut Draft) -> Nanos {
+fn copies(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
     draft.labels.insert("operation: a copy of the cluster joins gossip");
     let spares = SERVERS..2 * SERVERS;
     let others = (0..size.nodes).filter(|it| !spares.contains(it));
@@ -78,7 +78,14 @@ fn copies(at: Nanos, size: Size, draft: &mut Draft) -> Nanos {
         );
     }
     draft.fault(back + SECOND, [("restart", texts(spares.map(name)))]);
-    back
+    if size.nodes == 2 * SERVERS || dice.percent(30) {
+        return back;
+    }
+    draft.labels.insert("operation: the servers fail beside their copy");
+    let (own, failure) = (texts((0..SERVERS).map(name)), back + MOVE);
+    draft.fault(failure, [("crash", own.clone())]);
+    draft.fault(failure + MOVE, [("restart", own)]);
+    failure + MOVE
 }
 
 /// The lost servers return after the command, or were never lost.

@@ -17,8 +17,8 @@ pub(super) const KINDS: [Kind; 8] = [
     ("work rolling update without waits", 4, 1, |dice, size, draft| {
         update(false, dice, size, draft)
     }),
-    ("work diverged server repaired", 4, 1, |dice, size, draft| repair(true, dice, size, draft)),
-    ("work repair from the diverged server", 4, 1, |dice, size, draft| {
+    ("work diverged server repaired", 5, 1, |dice, size, draft| repair(true, dice, size, draft)),
+    ("work repair from the diverged server", 5, 1, |dice, size, draft| {
         repair(false, dice, size, draft)
     }),
     ("fault server diverges", 4, 2, diverge),
@@ -62,12 +62,14 @@ fn repair(is_right: bool, dice: &mut Dice, size: Size, draft: &mut Draft) -> boo
     }
     let (at, until) = window(dice, draft, 9_000, 12_000);
     let first = dice.index(size.servers);
-    let [wrong, right] = [first, (first + 1) % size.servers].map(|it| Value::from(name(it)));
-    let (leader, emptied) = if is_right { (right, wrong.clone()) } else { (wrong.clone(), right) };
+    let (wrong, right, lost) = (first, (first + 1) % size.servers, at + 4 * SECOND);
+    let (leader, emptied) = if is_right { (right, wrong) } else { (wrong, right) };
+    let Some(emptied) = reserve(draft, &[emptied], (lost, lost)) else { return false };
+    let [wrong, leader] = [wrong, leader].map(|it| Value::from(name(it)));
     draft.fault(at, [("diverge", wrong)]);
     draft.work(at + SECOND, [("verify", leader.clone())]);
     draft.work(at + 2 * SECOND, [("transfer_leader", leader.clone())]);
-    draft.fault(at + 4 * SECOND, [("replace_server", emptied)]);
+    draft.fault(lost, [("replace_server", emptied)]);
     draft.work(until, [("verify", leader)]);
     true
 }

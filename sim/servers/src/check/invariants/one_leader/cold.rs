@@ -1,0 +1,44 @@
+//! The first election after a restart of all servers skips 1,000 terms. Source: docs/consul/outage-recovery.md, "Roll back all servers".
+
+use uwasa_sim_engine::fact::{DiskDamage, ServerFact};
+
+use crate::check::server::Truth;
+
+const SKIPPED_TERMS: u64 = 1_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Cold {
+    has_led: bool,
+    /// The next leader may need no election, or be the first of a new cluster.
+    is_exempt: bool,
+    /// While there has been no leader since all servers were down: the lowest term with which one has started.
+    lowest: Option<u64>,
+}
+
+impl Cold {
+    /// Returns what the server has done wrong.
+    pub(super) fn observe(&mut self, fact: &ServerFact, truth: &Truth) -> Option<String> {
+        match fact {
+            ServerFact::Membership { voters, .. } => self.is_exempt |= voters.len() < 2,
+            ServerFact::Recovered { .. } | ServerFact::DiskDamaged(DiskDamage::Wiped) => {
+                self.is_exempt = true
+            }
+            ServerFact::Ended
+                if self.has_led
+                    && truth.servers().all(|(_, it)| !it.has_replica && !it.is_rewound) =>
+            {
+                self.lowest.get_or_insert(u64::MAX);
+            }
+            ServerFact::Synced { term, .. } => self.lowest = self.lowest.map(|it| it.min(*term)),
+            ServerFact::Leads { term } => {
+                self.has_led = true;
+                let lowest = self.lowest.take().filter(|_| !self.is_exempt)?;
+                return (term.saturating_sub(lowest) < SKIPPED_TERMS).then(|| {
+                    format!("leads in term {term} after a restart of all servers in term {lowest}")
+                });
+            }
+            _ => {}
+        }
+        None
+    }
+}
