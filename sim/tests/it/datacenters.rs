@@ -317,7 +317,7 @@ fn random_federations_are_valid_and_violate_nothing() {
 #[ignore = "runs in `cargo campaigns`"]
 fn the_swarm_finds_each_planted_bug_and_its_scenario_shrinks() {
     for (mutant, checker, seed) in [
-        ("retries_remote_write", "at_most_once", 10),
+        ("retries_remote_write", "at_most_once", 16),
         ("trusts_wan_address", "right_datacenter", 15),
     ] {
         let bounds = Bounds { mutant: Some(mutant.into()), ..Bounds::default() };

@@ -90,7 +90,7 @@ const FOUND: [(&str, u64, &str, &str); 9] = [
     ("torn_after_commit", 243, "fault torn write after a cut", "acknowledged"),
     ("zeroed_block", 238, "fault zeroed block", "acknowledged"),
     ("restore_new_cluster_watch", 23, "work restore in a new cluster", "indexes"),
-    ("client_of_cut_server", 247, "fault server cut from servers", "progress"),
+    ("client_of_cut_server", 247, "incident the server of a client is cut off", "progress"),
 ];
 
 /// The capsule of a random scenario within the first 2,000 in which this checker finds the bug.

@@ -79,7 +79,7 @@ pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Gener
     let mut operator = draws.of(OPERATIONS);
     let operations = || operator.percent(chance(17)).then_some(operations::SEQUENCE);
     let mut reader = draws.of(MANUAL);
-    let manual = || reader.percent(chance(21)).then(|| reader.pick(&manual::ALL));
+    let manual = || reader.percent(chance(23)).then(|| reader.pick(&manual::ALL));
     let incident = incident.or_else(corner).or_else(operations).or_else(manual).filter(fits);
     let size = size(&mut draws.of(SIZE), incident, bounds, &mut labels);
     let mut times = draws.of(TIMES);

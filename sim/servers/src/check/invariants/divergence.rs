@@ -34,8 +34,11 @@ impl Checker {
     /// Those of these servers whose state is the rarer one; `None` if both are equally common.
     fn minority(&self, servers: impl Iterator<Item = NodeIndex>) -> Option<Vec<NodeIndex>> {
         let (with, without): (Vec<_>, Vec<_>) = servers.partition(|it| self.strays.contains(it));
-        (with.len() != without.len())
-            .then(|| if with.len() < without.len() { with } else { without })
+        (with.len() != without.len()).then_some(if with.len() < without.len() {
+            with
+        } else {
+            without
+        })
     }
 
     fn flaw(&self, began: Nanos, servers: &[Verified], truth: &Truth) -> Option<String> {

@@ -15,7 +15,7 @@ const FIRST_HAZARD: u64 = 9_100;
 const FIRST_UPKEEP: u64 = 9_200;
 const BACKUP: &str = "nightly";
 /// A cut that outlasts the deadline of the `progress` checker.
-const LONG_CUT: Nanos = 32 * SECOND;
+pub(super) const LONG_CUT: Nanos = 32 * SECOND;
 
 /// A kind: its label, its chance in percent, the most times that it occurs, and what adds it if there is room.
 pub(super) type Kind = (&'static str, u32, u64, fn(&mut Dice, Size, &mut Draft) -> bool);

@@ -2,6 +2,7 @@
 
 use uwasa_sim_scenario::Nanos;
 
+use super::faults::LONG_CUT;
 use super::hazards::burst;
 use super::incidents::{AFTERMATH, Incident, SERVERS, cast};
 use super::{OPERATIONS_LABEL, Size, sides};
@@ -12,7 +13,7 @@ use crate::search::swarm::views::OUTAGE;
 
 pub(super) const TWO_RECOVERIES: &str = "procedure: a second server recovers";
 
-pub(super) const ALL: [Incident; 9] = [
+pub(super) const ALL: [Incident; 10] = [
     Incident::new("procedure: an empty server has bootstrap = true", 0, bootstrap_again),
     Incident::new("procedure: growth from one server", 2, grow).with_one_server(),
     Incident::new("procedure: growth is interrupted", 2, grow_badly).with_one_server(),
@@ -22,6 +23,7 @@ pub(super) const ALL: [Incident; 9] = [
     Incident::new("procedure: rollback with the newest server first", 0, roll_back),
     Incident::new(TWO_RECOVERIES, 0, recover_twice),
     Incident::new(OUTAGE, 2, outage),
+    Incident::new("incident the server of a client is cut off", 2, cut_under_clients),
 ];
 
 fn bootstrap_again(at: Nanos, dice: &mut Dice, _: Size, draft: &mut Draft) -> Nanos {
@@ -144,6 +146,13 @@ fn outage(at: Nanos, dice: &mut Dice, _: Size, draft: &mut Draft) -> Nanos {
     draft.fault(at + dice.time(0, 3 * SECOND), [("crash", name(SERVERS).into())]);
     draft.fault(until, [("restart", "down".into())]);
     until
+}
+
+/// Beside other faults, the deadline for the clients of that server would keep restarting.
+fn cut_under_clients(at: Nanos, dice: &mut Dice, _: Size, draft: &mut Draft) -> Nanos {
+    let [one, others @ ..] = cast(dice);
+    draft.lasting(at, at + LONG_CUT, [("partition", sides([one], others))]);
+    at + LONG_CUT
 }
 
 #[cfg(test)]
