@@ -83,14 +83,14 @@ fn the_same_worlds_without_the_bugs_break_nothing() {
 /// For each bug, the pinned seed and the label of the scenarios that are searched, and the checker that finds it.
 const FOUND: [(&str, u64, &str, &str); 9] = [
     ("commits_without_quorum", 1, "servers", "acknowledged"),
-    ("reads_without_majority", 145, "fault server cut from servers", "linearizable"),
+    ("reads_without_majority", 496, "fault server cut from servers", "linearizable"),
     ("answers_before_sync", 1, "servers", "durability"),
     ("forgets_vote", 273, "servers", "one_leader"),
     ("gives_lock_twice", 8, "clients that lock", "one_holder"),
     ("torn_after_commit", 243, "fault torn write after a cut", "acknowledged"),
     ("zeroed_block", 238, "fault zeroed block", "acknowledged"),
     ("restore_new_cluster_watch", 23, "work restore in a new cluster", "indexes"),
-    ("client_of_cut_server", 247, "incident the server of a client is cut off", "progress"),
+    ("client_of_cut_server", 343, "incident the server of a client is cut off", "progress"),
 ];
 
 /// The capsule of a random scenario within the first 2,000 in which this checker finds the bug.

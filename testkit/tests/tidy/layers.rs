@@ -18,8 +18,8 @@ const ORDERS: [(&str, &str); 6] = [
     ),
     (
         "uwasa_catalog",
-        "auto_encrypt invariant mutant fields footprint proxy json syntax acl filter jwt entry store login memo query raft replica storage \
-         local api egress http lock dns rpc server agent compat",
+        "invariant mutant fields footprint proxy json syntax acl filter jwt entry store login memo query raft replica storage \
+         local api egress http lock dns rpc server auto_encrypt agent compat",
     ),
     (
         "uwasa_consul",

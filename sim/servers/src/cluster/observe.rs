@@ -39,6 +39,12 @@ impl Reported {
         }
     }
 
+    fn note_written(&mut self, host: NodeIndex, last: LogId, facts: &mut Facts) {
+        if std::mem::replace(&mut self.written, last) != last {
+            facts.emit(host, ServerFact::Written { index: last.index, term: last.term });
+        }
+    }
+
     fn note_restore(&mut self, host: NodeIndex, store: &Store, facts: &mut Facts) {
         if std::mem::replace(&mut self.restored_at, store.restored_at()) != store.restored_at() {
             facts.emit(host, ServerFact::RestoreArrived);
@@ -230,10 +236,7 @@ impl Cluster {
             self.ledger.committed.clone_from(&agent.view().store);
             self.ledger.apply(host, replica, &self.plan, facts);
         }
-        let written = replica.last_log_id();
-        if std::mem::replace(&mut reported.written, written) != written {
-            facts.emit(host, ServerFact::Written { index: written.index, term: written.term });
-        }
+        reported.note_written(host, replica.last_log_id(), facts);
         let leader = replica.leader().and_then(|id| self.ledger.host_of(id));
         let sight = Sight::new(term, leader, replica.is_candidate());
         if std::mem::replace(&mut reported.sight, sight) != sight {

@@ -66,8 +66,7 @@ pub fn generate_cluster(seed: u64, bounds: &Bounds) -> Generated {
 /// Only a cluster that `is_alone`, and no datacenter of several, has rare states, operations, procedures and guards.
 pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Generated {
     let draws = Draws::new(seed);
-    let mut labels = BTreeSet::new();
-    labels.insert("servers");
+    let mut labels = BTreeSet::from(["servers"]);
     let chance = |percent| if is_alone { percent } else { 0 };
     let mut fate = draws.of(INCIDENT);
     let fits = |it: &incidents::Incident| it.servers + it.spare <= *bounds.nodes.end() as usize;
@@ -99,11 +98,7 @@ pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Gener
     } else {
         draw_faults(&draws, size, !services.is_empty(), &shape, &mut draft);
     }
-    if let Some(Value::Table(servers)) = shape.top.get_mut("servers")
-        && draft.labels.contains(FREQUENT_SNAPSHOTS)
-    {
-        servers.insert("snapshot_every".into(), whole(10));
-    }
+    set_snapshots(&draft, &mut shape.top);
     let is_operated = draft.labels.contains(OPERATIONS_LABEL);
     if is_operated {
         operations::configure(&mut operator, &draft, &mut shape.top);
@@ -148,6 +143,14 @@ pub(super) fn draw_faults(
     faults::draw(draws, size, has_services, draft);
     super::repeats::draw_for_servers(draws, size.servers, has_services, draft);
     super::faults::draw_for_agents(draws, HOST_FAULTS, shape, draft);
+}
+
+fn set_snapshots(draft: &Draft, top: &mut Table) {
+    if let Some(Value::Table(servers)) = top.get_mut("servers")
+        && draft.labels.contains(FREQUENT_SNAPSHOTS)
+    {
+        servers.insert("snapshot_every".into(), whole(10));
+    }
 }
 
 fn size(

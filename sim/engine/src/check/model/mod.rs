@@ -300,7 +300,9 @@ work = [
             let invariants = Invariants::only(today.root(), None, &|it| it == "protocol");
             let judge = Box::new(Judge(today.root(), invariants, &mut found));
             _ = Simulation::observed(&spec, 1, &Options::default(), Some(judge)).finish();
-            assert_eq!(found.contains("starves its user events"), starves, "{release}: {found}");
+            let is_found =
+                ["starves its user events", "after its turn"].iter().any(|it| found.contains(it));
+            assert_eq!(is_found, starves, "{release}: {found}");
         }
     }
 

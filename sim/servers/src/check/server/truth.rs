@@ -95,6 +95,52 @@ pub(crate) struct Host {
 }
 
 impl Host {
+    fn new(name: &str, is_server: bool) -> Self {
+        Self {
+            name: name.to_owned(),
+            state: HostState::Off,
+            is_server,
+            was_client: false,
+            cluster: None,
+            has_replica: false,
+            is_rewound: false,
+            moved_from: None,
+            was_copied: false,
+            waits_with: None,
+            linked_ticks: 0,
+            applied: 0,
+            term: 0,
+            log_term: 0,
+            disk_hangs: false,
+            disk_full: false,
+            slow_sync_until: 0,
+            lost_until: 0,
+            isolated_since: None,
+            started_at: 0,
+            wiped_at: None,
+            open_faults: 0,
+            clock_faults: 0,
+            clock_changed: None,
+            served_since: None,
+            disk_slow: 0,
+            reached_since: None,
+            connected_since: None,
+            lacks_certificate: false,
+            is_confirmed: false,
+            tokens: BTreeMap::new(),
+            linked_since: None,
+            stranded_since: None,
+            misled_at: 0,
+            late_until: 0,
+            has_retired: false,
+            saw_leave: Vec::new(),
+            saw_join: BTreeSet::new(),
+            gone: BTreeSet::new(),
+            gone_at: 0,
+            gossip: None,
+        }
+    }
+
     const fn restart_deadlines(&mut self) {
         (self.served_since, self.reached_since, self.linked_since) = (None, None, None);
         (self.stranded_since, self.connected_since) = (None, None);
@@ -152,49 +198,7 @@ impl Truth {
         if longest > plan.election {
             Arc::make_mut(&mut plan).election = longest;
         }
-        let host = |node| Host {
-            name: scenario.node_name(node).to_owned(),
-            state: HostState::Off,
-            is_server: node < plan.count,
-            was_client: false,
-            cluster: None,
-            has_replica: false,
-            is_rewound: false,
-            moved_from: None,
-            was_copied: false,
-            waits_with: None,
-            linked_ticks: 0,
-            applied: 0,
-            term: 0,
-            log_term: 0,
-            disk_hangs: false,
-            disk_full: false,
-            slow_sync_until: 0,
-            lost_until: 0,
-            isolated_since: None,
-            started_at: 0,
-            wiped_at: None,
-            open_faults: 0,
-            clock_faults: 0,
-            clock_changed: None,
-            served_since: None,
-            disk_slow: 0,
-            reached_since: None,
-            connected_since: None,
-            lacks_certificate: false,
-            is_confirmed: false,
-            tokens: BTreeMap::new(),
-            linked_since: None,
-            stranded_since: None,
-            misled_at: 0,
-            late_until: 0,
-            has_retired: false,
-            saw_leave: Vec::new(),
-            saw_join: BTreeSet::new(),
-            gone: BTreeSet::new(),
-            gone_at: 0,
-            gossip: None,
-        };
+        let host = |node| Host::new(scenario.node_name(node), node < plan.count);
         let groups = plan.clients.iter().enumerate();
         Self {
             hosts: (0..scenario.members_len()).map(host).collect(),
