@@ -25,7 +25,7 @@ impl Cold {
             }
             ServerFact::Ended
                 if self.has_led
-                    && truth.servers().all(|(_, it)| !it.has_replica && !it.is_rewound) =>
+                    && truth.hosts.iter().all(|it| !it.has_replica && !it.is_rewound) =>
             {
                 self.lowest.get_or_insert(u64::MAX);
             }
