@@ -15,6 +15,7 @@ use metrics::counter;
 use tokio::net::UdpSocket;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
+use uwasa_platform_runtime::net::send_now;
 
 use super::browse::{Browse, question};
 use super::net::{Family, Interface};
@@ -310,8 +311,7 @@ async fn finished<F: Future>(joining: &mut Option<Pin<Box<F>>>) -> F::Output {
 fn send(socket: &UdpSocket, family: Family, name: &Name) -> io::Result<()> {
     let id = u16::try_from(getrandom::u32()? & 0xffff).unwrap_or_default();
     let packet = question(name.clone(), id).to_vec().map_err(io::Error::other)?;
-    // A socket that was just made can be written to, but its runtime does not know it yet: so not `try_send_to`.
-    socket2::SockRef::from(socket).send_to(&packet, &family.group().into())?;
+    send_now(socket, &packet, family.group())?;
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use metrics::counter;
 use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
-use uwasa_platform_runtime::net::try_recv_from;
+use uwasa_platform_runtime::net::{send_now, try_recv_from};
 
 use super::MAX_PACKET;
 use super::zone::Zone;
@@ -103,7 +103,7 @@ impl Responder {
             self.replies = 0;
         }
         let sent = self.replies < MAX_REPLIES
-            && reply.to_vec().is_ok_and(|packet| self.socket.try_send_to(&packet, to).is_ok());
+            && reply.to_vec().is_ok_and(|packet| send_now(&self.socket, &packet, to).is_ok());
         if sent {
             self.replies += 1;
         } else {

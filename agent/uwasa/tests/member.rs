@@ -402,3 +402,15 @@ async fn the_first_form_of_message_85_is_read() {
     let event = find(&mut events, |it| matches!(it, Event::Message { .. })).await;
     assert!(matches!(event, Event::Message { payload, .. } if *payload == *b"xy"));
 }
+
+/// With one thread, and no wait before the response, the runtime has not yet polled the member's socket.
+#[tokio::test]
+async fn a_datagram_is_sent_before_the_runtime_has_seen_that_the_socket_is_writable() {
+    let (node, mut events) = start(builder("one")).await;
+    let mut responses = node.query(Request::new("load", "").timeout(LONG)).await.unwrap();
+    let Event::Query(query) = find(&mut events, |it| matches!(it, Event::Query(_))).await else {
+        unreachable!()
+    };
+    node.respond(&query, "0.3").await.unwrap();
+    assert_eq!(responses.next().await.expect("the response arrives").payload, b"0.3");
+}

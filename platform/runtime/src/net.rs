@@ -92,6 +92,15 @@ pub fn try_recv_from(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result<(usize
     Err(ErrorKind::WouldBlock.into())
 }
 
+/// Sends a datagram without waiting.
+///
+/// [`UdpSocket::try_send_to`] fails without asking the kernel until the runtime has noticed that the socket is writable, so it
+/// would lose the first datagrams of a new socket.
+#[inline]
+pub fn send_now(socket: &UdpSocket, bytes: &[u8], to: SocketAddr) -> io::Result<usize> {
+    SockRef::from(socket).send_to(bytes, &to.into())
+}
+
 /// The address to connect to. Not every system takes the unspecified address for loopback, as Linux does.
 #[must_use]
 pub fn dialable(mut addr: SocketAddr) -> SocketAddr {

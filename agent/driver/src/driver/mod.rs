@@ -50,7 +50,7 @@ use uwasa_core::timers::TimerKind;
 use uwasa_core::trace::Trace;
 use uwasa_core::why::{Evidence, Source};
 use uwasa_core::wire::tags;
-use uwasa_platform_runtime::net::try_recv_from;
+use uwasa_platform_runtime::net::{send_now, try_recv_from};
 
 use crate::event::{AgentEvent, Member, MemberStatus, QueryRecord};
 use crate::sockets::canonical;
@@ -444,7 +444,7 @@ impl Driver {
             match output {
                 Output::Datagram { to, bytes } => {
                     // Best effort: what the socket does not take now is lost, as on the network.
-                    match self.udp.try_send_to(bytes, self.family.fit(to)) {
+                    match send_now(&self.udp, bytes, self.family.fit(to)) {
                         Ok(_) => self.narrator.sent(bytes.len()),
                         Err(error) => {
                             if self.narrator.send_failed(to, &error) {

@@ -39,10 +39,7 @@ impl Reply {
         match &self.0 {
             #[cfg(target_os = "linux")]
             Way::Batched(socket, route) => route.send(socket, answer),
-            // Not `try_send_to`: the runtime may not know yet that a new socket is writable.
-            Way::Portable(socket, peer) => {
-                drop(socket2::SockRef::from(&**socket).send_to(answer, &(*peer).into()))
-            }
+            Way::Portable(socket, peer) => drop(crate::net::send_now(socket, answer, *peer)),
         }
     }
 }
