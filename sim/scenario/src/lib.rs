@@ -65,11 +65,11 @@ pub use problem::{Message, ScenarioErrors};
 pub use script::Script;
 pub(crate) use servers::Loads;
 pub use servers::{
-    AclPlan, Action, ActionKind, AgentSettings, AimedFault, ApiClients, ApiPart, Check, Clients,
-    Connection, Damage, Drift, Edit, Failure, Federation, Guards, Hang, Limits, LookupKind,
-    Lookups, NewServer, OPERATIONS, Overrides, RaftDelay, ReadMode, RemoteClients, RemoteVerb,
-    Role, RoleFault, Schedule, ServerMutant, Servers, Service, SessionSettings, TokenClients,
-    TrafficBound, Trigger, Verb, Watched, WritesAgain,
+    AclPlan, Action, ActionKind, AgentSettings, AimedFault, Alias, ApiClients, ApiPart, Check,
+    Clients, Connection, Damage, Drift, Edit, Failure, Federation, Guards, Hang, Limits,
+    LookupKind, Lookups, NewServer, OPERATIONS, Overrides, RaftDelay, ReadMode, RemoteClients,
+    RemoteVerb, Role, RoleFault, Schedule, ServerMutant, Servers, Service, SessionSettings,
+    TokenClients, TrafficBound, Trigger, Verb, Watched, WritesAgain,
 };
 pub use source::Source;
 pub use spec::{Datacenter, Spec};

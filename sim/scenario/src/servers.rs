@@ -3,6 +3,7 @@
 mod acl;
 mod actions;
 mod agent;
+mod alias;
 mod api;
 mod clients;
 mod expect;
@@ -33,6 +34,7 @@ use crate::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec, Scenario};
 pub use acl::AclPlan;
 pub(super) use actions::FAULTS;
 pub use actions::OPERATIONS;
+pub use alias::Alias;
 pub(super) use api::VERB as API;
 pub use api::{ApiClients, ApiPart};
 pub(super) use clients::VERBS;
@@ -100,6 +102,9 @@ pub struct Servers {
     /// The services that no configuration file defines.
     #[doc(hidden)]
     pub unfiled: BTreeSet<String>,
+    /// The alias checks, by the name of the service that has them.
+    #[doc(hidden)]
+    pub aliases: BTreeMap<String, Alias>,
     /// The positions in `lookups` of the groups that ask with `?cached`.
     #[doc(hidden)]
     pub cached: Vec<usize>,

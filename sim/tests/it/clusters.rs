@@ -459,3 +459,47 @@ fault = [
     let errors = parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong");
     insta::assert_snapshot!(errors.messages.join("\n"));
 }
+
+#[test]
+fn an_alias_on_a_server_is_observed_although_its_status_is_synced_in_the_same_step() {
+    let run = Run::text(
+        r#"nodes = 4
+        servers = 3
+        duration = "70s"
+        service = [
+          { name = "web", on = "host4", check = { interval = "1s" } },
+          { name = "proxy", on = "*", check = false, alias = { service = "web", node = "host4" } },
+        ]
+        fault = [{ at = "10s", fail_service = "web" }]"#,
+    );
+    let fails = |it: &ServerFact| {
+        matches!(it, ServerFact::Checked { service: 1, health: Health::Critical })
+    };
+    // In the first seconds the target may not be in the catalog yet.
+    let failures = run.facts.iter().filter(|it| fails(&it.1) && seconds(it.0.at) > 8.0);
+    let mut hosts: Vec<_> = failures
+        .inspect(|it| assert_within(seconds(it.0.at), 10.0, 16.0))
+        .map(|it| it.0.node)
+        .collect();
+    hosts.sort_unstable();
+    assert_eq!(hosts, [0, 1, 2, 3]);
+}
+
+#[test]
+fn wrong_aliases_and_revocations_are_explained() {
+    let text = r#"title = "t"
+nodes = 5
+duration = "20s"
+servers = 3
+service = [
+  { name = "web" },
+  { name = "a", alias = "web" },
+  { name = "b", alias = { node = "host9" } },
+  { name = "c", alias = { service = "c", alias_node = "host4" } },
+]
+fault = [{ at = "1s", revoke_token = "host4", service = "web" }]
+work = [{ at = "1s", replace_ca = "host1" }]
+"#;
+    let errors = parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong");
+    insta::assert_snapshot!(errors.messages.join("\n"));
+}

@@ -1,11 +1,11 @@
 //! `[agent]` and `[[service]]`: what a real agent reads from its configuration files.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::collections::Order as _;
 
 use super::clients::time;
-use super::{AgentSettings, Around, Check, Servers, Service, ViewPlan};
+use super::{AgentSettings, Alias, Around, Check, Servers, Service, ViewPlan};
 use crate::Nanos;
 use crate::document::{Entry, Item, Value};
 use crate::field::{Field, Table};
@@ -76,6 +76,7 @@ pub(super) fn read(
         names: BTreeSet::new(),
         unfiled: BTreeSet::new(),
         with_tokens: BTreeSet::new(),
+        aliases: BTreeMap::new(),
         instances: 0,
         next_host: 0,
     };
@@ -90,6 +91,7 @@ pub(super) fn read(
         servers.services.extend(reader.services(block, problems).unwrap_or_default());
     }
     (servers.unfiled, servers.guards.services_with_tokens) = (reader.unfiled, reader.with_tokens);
+    servers.aliases = reader.aliases;
     ttl_min
 }
 
@@ -146,6 +148,7 @@ struct Reader<'a> {
     names: BTreeSet<String>,
     unfiled: BTreeSet<String>,
     with_tokens: BTreeSet<String>,
+    aliases: BTreeMap<String, Alias>,
     instances: u64,
     /// Where the next service with `instances` begins in its list of hosts.
     next_host: usize,
@@ -173,6 +176,8 @@ impl Reader<'_> {
         let checks = table.field("check").map_or(Some(vec![CHECK]), |it| checks(&it, problems));
         let is_unfiled = table.field("file").and_then(|it| it.boolean(problems)) == Some(false);
         let has_token = table.field("token").and_then(|it| it.boolean(problems)) == Some(true);
+        let alias = table.field("alias");
+        let alias = alias.and_then(|it| Alias::read(&it, self.around.names, &self.names, problems));
         table.finish(&[("nodes", "write `on`"), ("checks", "`check` takes a list too")], problems);
         let (name, hosts, each, checks) = (name?, hosts?, each?, checks?);
         self.instances += each * count.unwrap_or(Some(1))?;
@@ -200,6 +205,7 @@ impl Reader<'_> {
             on.order();
             self.unfiled.extend(is_unfiled.then(|| name.clone()));
             self.with_tokens.extend(has_token.then(|| name.clone()));
+            self.aliases.extend(alias.clone().map(|it| (name.clone(), it)));
             services.push(Service { name, on, checks: checks.clone() });
         }
         Some(services)

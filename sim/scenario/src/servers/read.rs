@@ -132,6 +132,7 @@ fn plain(count: u32) -> Servers {
         loads: super::Loads::default(),
         holders: Default::default(),
         unfiled: Default::default(),
+        aliases: Default::default(),
         cached: Vec::new(),
         views: super::ViewPlan::default(),
         guards: super::Guards::default(),

@@ -12,11 +12,11 @@ use uwasa_catalog::rpc::RpcRequest;
 use uwasa_core::time::duration_nanos;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::{HostState, LocalStep, ServerFact, check_id};
-use uwasa_sim_scenario::{Check, Drift, Edit, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Alias, Check, Drift, Edit, Nanos, NodeIndex};
 
 use super::host::Task;
 use super::rows::Rows;
-use super::service::{address_of, files};
+use super::service::{address_of, alias_node, files};
 use super::{Cluster, Context};
 
 /// The id of the service and of the check that only the catalog has.
@@ -135,7 +135,11 @@ impl Cluster {
             Edit::Register(it) => {
                 let (it, address) = (service(it)?, address_of(host, &self.plan).to_string());
                 let body = |(index, check)| check_body(&check_id(&it.name, index), check);
-                let checks: Vec<_> = it.checks.iter().enumerate().map(body).collect();
+                let mut checks: Vec<_> = it.checks.iter().enumerate().map(body).collect();
+                checks.extend(self.plan.aliases.get(&it.name).map(|alias| {
+                    let (id, node) = (Alias::check_id(&it.name), alias_node(alias, context));
+                    json!({"CheckID": id, "AliasService": alias.service, "AliasNode": node})
+                }));
                 let body =
                     json!({"Name": it.name, "Address": address, "Port": 80, "Checks": checks});
                 return Some(("agent/service/register".into(), body));

@@ -8,12 +8,12 @@ use uwasa_catalog::local::{
 };
 use uwasa_core::time::duration_nanos;
 use uwasa_sim_engine::fact::{Health, HostState, LocalStep, ServerFact, check_id};
-use uwasa_sim_scenario::{Check, Failure, Nanos, NodeIndex, Servers, Start};
+use uwasa_sim_scenario::{Alias, Check, Failure, Nanos, NodeIndex, Servers, Start};
 
 use super::host::{Host, Task};
 use super::{Cluster, Context, Event, SECOND};
 
-/// `check_update_interval`. Simulated checks have no output, so it never applies.
+/// `check_update_interval`. Only the output of an alias ever changes.
 const OUTPUT_INTERVAL: Nanos = 300 * SECOND;
 /// The address of the instances on the first host. Gossip addresses can move or differ only by port, so they would not tell
 /// which host a DNS answer means.
@@ -103,6 +103,35 @@ fn definition(service: &str, index: usize, check: &Check, is_warm: bool) -> Loca
     definition
 }
 
+/// The name of the node that an alias follows; empty for the agent's own.
+pub(super) fn alias_node(alias: &Alias, context: &Context<'_>) -> String {
+    alias.node.map_or("", |node| context.scenario.protocol_name(node)).to_owned()
+}
+
+fn alias_definition(
+    owner: &str,
+    alias: &Alias,
+    is_warm: bool,
+    context: &Context<'_>,
+) -> LocalCheckDefinition {
+    LocalCheckDefinition {
+        id: Alias::check_id(owner),
+        name: Alias::check_id(owner),
+        notes: String::new(),
+        service_id: owner.to_owned(),
+        status: if is_warm { PASSING } else { "" }.to_owned(),
+        way: CheckKind::Alias { node: alias_node(alias, context), service: alias.service.clone() },
+        interval: 0,
+        timeout: 0,
+        ttl: 0,
+        success_before_passing: 0,
+        failures_before_critical: 0,
+        failures_before_warning: 0,
+        deregister_after: 0,
+        output_max: OUTPUT_MAX,
+    }
+}
+
 /// Whether the checks in the files of a host begin as passing.
 fn is_warm(host: NodeIndex, it: &Host, context: &Context<'_>) -> bool {
     it.life == 1
@@ -128,7 +157,9 @@ pub(super) fn files(
         services.filter(|it| !plan.unfiled.contains(&it.1.name)).map(|(owner, service)| {
             let (id, name) = (service.name.clone(), service.name.clone());
             let address = address_of(host, plan).to_string();
-            let checks = definitions(&name, &service.checks);
+            let mut checks = definitions(&name, &service.checks);
+            let alias = plan.aliases.get(&name);
+            checks.extend(alias.map(|alias| alias_definition(&name, alias, is_warm, context)));
             let service =
                 entry::Service { id, name, address, port: 80, ..entry::Service::default() };
             let mut spec = ServiceSpec::from(ServiceDefinition { service, checks });
@@ -259,7 +290,8 @@ impl Cluster {
         let local = process.agent.local();
         let revision = Some(local.revision().unsaved);
         let has_changed = std::mem::replace(&mut process.revision, revision) != revision;
-        if !has_changed && !local.has_changes() {
+        // An alias is not saved, and anti-entropy may take its new status in the step that sets it.
+        if !has_changed && !local.has_changes() && self.plan.aliases.is_empty() {
             return;
         }
         it.local.rows.update(local.services(), local.checks(), |item, health| {

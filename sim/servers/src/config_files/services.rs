@@ -93,7 +93,10 @@ fn timing(spec: &CheckSpec, account: &mut Account) -> Option<Json> {
     let deregister = time(check.deregister_after);
     match check.way {
         CheckKind::Alias { .. } => {
-            account.add(format!("check {}", check.id), Some("there are no alias checks"));
+            account.add(
+                format!("check {}", check.id),
+                Some("write it as the `alias` of a [[service]] block"),
+            );
             None
         }
         CheckKind::Ttl => {

@@ -113,6 +113,7 @@ pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Gener
     if is_alone {
         end = super::guards::draw(&draws, size, end, &mut shape.top, &mut services, &mut draft);
         end = super::epilogue::draw(&draws, size, end, &mut services, &mut draft);
+        super::aliases::draw(&draws, end, &mut services, &mut draft);
     }
     let mut document = Document(table([
         ("title", Value::String(format!("Swarm with servers, seed {seed}"))),

@@ -4,6 +4,7 @@
 //! then draws what happens as a plain list of actions with times. The result is a scenario text like any other.
 
 mod acl;
+mod aliases;
 mod api;
 pub mod application;
 pub mod campaign;

@@ -1,7 +1,8 @@
 //! The catalog converges to what the agents hold (anti-entropy), and `serfHealth` to what the leader's gossip says. A request
 //! that changes an agent's services waits for the catalog. An instance in maintenance does not return to the catalog
-//! before its maintenance does.
+//! before its maintenance does. An alias of another node follows the catalog.
 
+mod aliases;
 mod node;
 
 use std::collections::BTreeMap;
@@ -40,6 +41,7 @@ struct SerfHealth {
 pub(super) struct Checker {
     nodes: BTreeMap<NodeIndex, Node>,
     members: BTreeMap<NodeIndex, SerfHealth>,
+    behind: aliases::Behind,
     /// How many edits each agent took in one instant.
     edits: BTreeMap<(NodeIndex, Nanos), u32>,
     /// When any `serfHealth` last changed. The leader commits one at a time.
@@ -312,6 +314,7 @@ impl ClusterChecker for Checker {
     fn is_waiting(&self, _: Nanos, truth: &Truth) -> bool {
         let is_led = truth.leader.is_some_and(|it| truth.led_since(it.0).is_some());
         is_led && self.members.values().any(|it| it.wanted.is_some())
+            || !self.behind.is_empty()
             || self.nodes.iter().any(|(host, it)| {
                 it.differs(|item, row| is_blocked(*host, item, row, truth))
                     && truth.led_since(*host).is_some()
@@ -325,6 +328,7 @@ impl ClusterChecker for Checker {
     fn tick(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
         self.check_members(at, truth, finding);
         self.check_nodes(at, truth, finding);
+        self.check_aliases(at, truth, finding);
     }
 }
 

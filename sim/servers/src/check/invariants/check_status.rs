@@ -36,9 +36,11 @@ struct Agent {
 impl Agent {
     /// The agent has finished a step, so it must agree with the model.
     fn compare(&mut self, name: &str, finding: &mut Finding) {
+        self.model.touch_aliases();
         while let Some(item) = self.model.touched.pop() {
             finding.exercise();
-            let (held, wanted) = (self.held.get(&item).copied(), self.model.get(&item));
+            let held = self.held.get(&item).copied();
+            let wanted = self.model.get(&item, held);
             if held == wanted {
                 continue;
             }

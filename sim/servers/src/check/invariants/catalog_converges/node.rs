@@ -10,7 +10,7 @@ use uwasa_sim_scenario::Nanos;
 use super::FULL_SYNC;
 
 /// With `rpc_hold_timeout`, the time to get over a fault: a broken link, a dial, and the pause before a retry.
-const RECOVERY: Nanos = 20 * SECOND;
+pub(super) const RECOVERY: Nanos = 20 * SECOND;
 /// The rows that an agent compares may lack a write of this age. It compares them again within twice that time.
 const VERIFY_DELAY: Nanos = 3 * SECOND;
 /// Many rows take several batches.

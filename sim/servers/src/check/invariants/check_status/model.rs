@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use uwasa_catalog::local::{Item, Source};
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_sim_engine::fact::{Health, check_id, maintenance_id};
-use uwasa_sim_scenario::{Check, Edit, Nanos, NodeIndex, Servers, Service};
+use uwasa_sim_scenario::{Alias, Check, Edit, Nanos, NodeIndex, Servers, Service};
 
 const DEREGISTER_MIN: Nanos = 60 * SECOND;
 
@@ -97,6 +97,8 @@ impl State {
 pub(super) struct Model {
     services: BTreeMap<String, Source>,
     pub(super) checks: BTreeMap<String, State>,
+    /// By the id of each alias check: its service, and its target if that is on this host.
+    aliases: BTreeMap<String, (String, Option<String>)>,
     /// The service that the last reload has taken out of the files.
     without: Option<u32>,
     /// The status with which the checks of the files begin.
@@ -106,10 +108,31 @@ pub(super) struct Model {
 }
 
 impl Model {
-    pub(super) fn get(&self, item: &Item) -> Option<Health> {
-        match item {
-            Item::Service(id) => self.services.get(id).map(|_| Health::Passing),
-            Item::Check(id) => self.checks.get(id).map(|it| it.status),
+    /// The status that an item must have. An alias of another node may keep the one that is `held`: `catalog_converges` judges it.
+    pub(super) fn get(&self, item: &Item, held: Option<Health>) -> Option<Health> {
+        let id = match item {
+            Item::Service(id) => return self.services.get(id).map(|_| Health::Passing),
+            Item::Check(id) => id,
+        };
+        match self.aliases.get(id) {
+            None => self.checks.get(id).map(|it| it.status),
+            Some((owner, _)) if !self.services.contains_key(owner) => None,
+            Some((_, None)) => held.or(Some(Health::Critical)),
+            Some((_, Some(target))) if !self.services.contains_key(target) => {
+                Some(Health::Critical)
+            }
+            Some((_, Some(target))) => {
+                let checks = self.checks.values();
+                let checks = checks.filter(|it| it.service.is_empty() || it.service == *target);
+                checks.map(|it| it.status).max().or(Some(Health::Passing))
+            }
+        }
+    }
+
+    /// Any change may concern an alias.
+    pub(super) fn touch_aliases(&mut self) {
+        if !self.touched.is_empty() {
+            self.touched.extend(self.aliases.keys().cloned().map(Item::Check));
         }
     }
 
@@ -234,6 +257,10 @@ impl Model {
         now: Nanos,
     ) {
         self.initial = Some(initial);
+        for (owner, alias) in &plan.aliases {
+            let target = alias.other_host(host).is_none().then(|| alias.service.clone());
+            self.aliases.insert(Alias::check_id(owner), (owner.clone(), target));
+        }
         let mut unexpired = Vec::new();
         for (id, check) in &mut self.checks {
             if let Some(ttl) = check.spec.and_then(|it| it.ttl).filter(|_| check.due > at) {

@@ -1,0 +1,116 @@
+//! An alias of a service on another node comes to show what the catalog has of that service.
+
+use std::collections::BTreeMap;
+
+use uwasa_catalog::local::Item;
+use uwasa_core::time::SECOND;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::check::Finding;
+use uwasa_sim_engine::fact::{Health, maintenance_id};
+use uwasa_sim_scenario::{Alias, Nanos, NodeIndex};
+
+use super::node::RECOVERY;
+use super::{Checker, word};
+use crate::check::server::Truth;
+
+/// How often an agent reads the targets of its aliases.
+const INTERVAL: Nanos = 2 * SECOND;
+
+/// For each alias that differs from its target, by its host and service: the status that it should have, and since when.
+pub(super) type Behind = BTreeMap<(NodeIndex, u32), (Health, Nanos)>;
+
+impl Checker {
+    /// The worst check of a service and of its node in the catalog, aliases aside.
+    fn mirrored(&self, host: NodeIndex, service: &str) -> Health {
+        let is_stored = |rows: &&BTreeMap<Item, super::Row>| {
+            rows.get(&Item::Service(service.to_owned())).is_some_and(|it| it.stored.is_some())
+        };
+        let Some(rows) = self.nodes.get(&host).map(|it| &it.rows).filter(is_stored) else {
+            return Health::Critical;
+        };
+        let (prefix, alias) = (format!("service:{service}:"), Alias::check_id(service));
+        let counts = |id: &str| {
+            let is_of_node = !id.starts_with("service:") && !id.starts_with("_service_");
+            is_of_node || id == maintenance_id(service) || id.starts_with(&prefix) && id != alias
+        };
+        let checks = rows.iter().filter(|it| matches!(it.0, Item::Check(id) if counts(id)));
+        let serf_health = self.members.get(&host).and_then(|it| it.stored);
+        checks.filter_map(|it| it.1.stored).chain(serf_health).max().unwrap_or(Health::Passing)
+    }
+
+    pub(super) fn check_aliases(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
+        let (before, latest) = (std::mem::take(&mut self.behind), self.latest(at, truth));
+        for (index, service) in (0..).zip(&truth.plan.services) {
+            let Some(alias) = truth.plan.aliases.get(&service.name) else { continue };
+            let item = Item::Check(Alias::check_id(&service.name));
+            for &host in &service.on {
+                let (Some(target), Some(node)) = (alias.other_host(host), self.nodes.get(&host))
+                else {
+                    continue;
+                };
+                let held = node.rows.get(&item).and_then(|it| Some((it.held?, it.held_at)));
+                let Some(((held, held_at), led)) = held.zip(truth.led_since(host)) else {
+                    continue;
+                };
+                let wanted = if truth.token(host, Some(index)).0 {
+                    self.mirrored(target, &alias.service)
+                } else {
+                    Health::Critical
+                };
+                if held == wanted {
+                    continue;
+                }
+                let earlier = before.get(&(host, index)).filter(|it| it.0 == wanted);
+                let since = earlier.map_or(at, |it| it.1).max(held_at);
+                // A read that a fault has delayed can outlast the writes that prove the agent's recovery.
+                let recovered = led + RECOVERY + truth.plan.agent.rpc_hold_timeout;
+                if since.max(recovered) + INTERVAL >= latest {
+                    self.behind.insert((host, index), (wanted, since));
+                    continue;
+                }
+                finding.violate(at, || {
+                    let [held, wanted] = [held, wanted].map(|it| word(Some(it)));
+                    let ([host, target], since) = ([host, target].map(|it| truth.name(it)), nanos_text(since));
+                    format!(
+                        "the alias of {} on {host} is {held}, but for its token {} on {target} has been {wanted} since {since}",
+                        service.name, alias.service
+                    )
+                });
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uwasa_sim_engine::fact::{LocalStep, ServerFact};
+
+    use super::*;
+    use crate::check::server::testing::Stand;
+
+    /// The violation at second `end`, if a check of host4 turns critical at second 100 and the alias on host5 stays passing.
+    fn verdict(check: &str, end: u64) -> String {
+        let lines = "service = [{ name = 'web' }, { name = 'job' }, { name = 'proxy', alias = { service = 'web', node = 'host4' } }]";
+        let mut stand = Stand::of("catalog_converges", lines);
+        let mut set = |at, host, item: Item, health| {
+            let step = LocalStep::Holds(item.clone(), Some(health));
+            stand.serve(0).observe(at, host, &ServerFact::Local { clock: 0, step });
+            stand.observe(at, 0, &ServerFact::Stored { host, item, health: Some(health) });
+        };
+        set(1, 3, Item::Service("web".into()), Health::Passing);
+        set(1, 4, Item::Check(Alias::check_id("proxy")), Health::Passing);
+        set(100, 3, Item::Check(check.into()), Health::Critical);
+        stand.tick(100).tick(end).first()
+    }
+
+    #[test]
+    fn an_alias_must_follow_the_checks_of_its_target_and_of_that_node_but_no_others() {
+        assert_eq!(verdict("service:web:1", 105), "");
+        for check in ["service:web:1", "_service_maintenance:web", "_node_maintenance"] {
+            assert!(verdict(check, 106).ends_with("has been critical since 100s"), "{check}");
+        }
+        for check in ["service:job:1", "_service_maintenance:job", "service:web:alias"] {
+            assert_eq!(verdict(check, 500), "", "{check}");
+        }
+    }
+}
