@@ -496,6 +496,9 @@ service = [
   { name = "a", alias = "web" },
   { name = "b", alias = { node = "host9" } },
   { name = "c", alias = { service = "c", alias_node = "host4" } },
+  { name = "d", alias = { service = "wbe" } },
+  { name = "e", alias = { service = "f" } },
+  { name = "f", on = "host4", alias_service = "web" },
 ]
 fault = [{ at = "1s", revoke_token = "host4", service = "web" }]
 work = [{ at = "1s", replace_ca = "host1" }]

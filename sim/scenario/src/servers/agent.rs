@@ -1,11 +1,12 @@
 //! `[agent]` and `[[service]]`: what a real agent reads from its configuration files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use uwasa_core::collections::Order as _;
 
+use super::alias::{ALIAS_HINT, Unresolved};
 use super::clients::time;
-use super::{AgentSettings, Alias, Around, Check, Servers, Service, ViewPlan};
+use super::{AgentSettings, Around, Check, Servers, Service, ViewPlan};
 use crate::Nanos;
 use crate::document::{Entry, Item, Value};
 use crate::field::{Field, Table};
@@ -76,22 +77,28 @@ pub(super) fn read(
         names: BTreeSet::new(),
         unfiled: BTreeSet::new(),
         with_tokens: BTreeSet::new(),
-        aliases: BTreeMap::new(),
+        aliases: Vec::new(),
         instances: 0,
         next_host: 0,
     };
-    for block in &blocks {
+    let merge = |block: &Field<'_>| {
         let same = |it: &Field<'_>| name_in(it).is_some() && name_in(it) == name_in(block);
         let base = configured.iter().position(same).map(|place| configured.remove(place));
-        let item = merged(block.item, base.map(|base| base.item));
-        let block = Field { item: &item, path: block.path.clone() };
-        servers.services.extend(reader.services(&block, problems).unwrap_or_default());
+        merged(block.item, base.map(|base| base.item))
+    };
+    let items: Vec<_> = blocks.iter().map(merge).collect();
+    let blocks = blocks.iter().zip(&items).map(|(it, item)| Field { item, path: it.path.clone() });
+    let mut is_complete = true;
+    for block in blocks.chain(configured) {
+        let services = reader.services(&block, problems);
+        is_complete &= services.is_some();
+        servers.services.extend(services.unwrap_or_default());
     }
-    for block in &configured {
-        servers.services.extend(reader.services(block, problems).unwrap_or_default());
+    // A target whose own block is wrong would be reported as unknown.
+    for (owners, alias) in reader.aliases.into_iter().filter(|_| is_complete) {
+        alias.resolve(&owners, around.names, servers, problems);
     }
     (servers.unfiled, servers.guards.services_with_tokens) = (reader.unfiled, reader.with_tokens);
-    servers.aliases = reader.aliases;
     ttl_min
 }
 
@@ -148,14 +155,15 @@ struct Reader<'a> {
     names: BTreeSet<String>,
     unfiled: BTreeSet<String>,
     with_tokens: BTreeSet<String>,
-    aliases: BTreeMap<String, Alias>,
+    /// Each with the names of the services that have it.
+    aliases: Vec<(Vec<String>, Unresolved<'a>)>,
     instances: u64,
     /// Where the next service with `instances` begins in its list of hosts.
     next_host: usize,
 }
 
-impl Reader<'_> {
-    fn services(&mut self, block: &Field<'_>, problems: &mut Problems<'_>) -> Option<Vec<Service>> {
+impl<'a> Reader<'a> {
+    fn services(&mut self, block: &Field<'a>, problems: &mut Problems<'_>) -> Option<Vec<Service>> {
         let mut table = block.table("a table such as { name = \"web\" }", problems)?;
         let name = table.required("name", "name = \"web\"", problems).and_then(|field| {
             let name = field.string("the name of the service", problems)?;
@@ -177,8 +185,9 @@ impl Reader<'_> {
         let is_unfiled = table.field("file").and_then(|it| it.boolean(problems)) == Some(false);
         let has_token = table.field("token").and_then(|it| it.boolean(problems)) == Some(true);
         let alias = table.field("alias");
-        let alias = alias.and_then(|it| Alias::read(&it, self.around.names, &self.names, problems));
-        table.finish(&[("nodes", "write `on`"), ("checks", "`check` takes a list too")], problems);
+        let alias = alias.and_then(|it| Unresolved::read(&it, self.around.names, problems));
+        let hints = [("nodes", "write `on`"), ("checks", "`check` takes a list too"), ALIAS_HINT];
+        table.finish(&hints, problems);
         let (name, hosts, each, checks) = (name?, hosts?, each?, checks?);
         self.instances += each * count.unwrap_or(Some(1))?;
         if self.instances > INSTANCES_MAX {
@@ -189,10 +198,11 @@ impl Reader<'_> {
             block.refuse(format!("{rule}: lower `count`, or set `instances`"), problems);
             return None;
         }
-        let names = match count.flatten() {
+        let names: Vec<_> = match count.flatten() {
             Some(count) => (1..=count).map(|n| format!("{name}-{n}")).collect(),
             None => vec![name.to_owned()],
         };
+        self.aliases.extend(alias.map(|it| (names.clone(), it)));
         let mut services = Vec::new();
         for name in names {
             if !self.names.insert(name.clone()) {
@@ -205,7 +215,6 @@ impl Reader<'_> {
             on.order();
             self.unfiled.extend(is_unfiled.then(|| name.clone()));
             self.with_tokens.extend(has_token.then(|| name.clone()));
-            self.aliases.extend(alias.clone().map(|it| (name.clone(), it)));
             services.push(Service { name, on, checks: checks.clone() });
         }
         Some(services)
@@ -243,7 +252,7 @@ fn check(mut table: Table<'_>, problems: &mut Problems<'_>) -> Option<Check> {
     let (critical, warning) =
         (number("failures_before_critical"), number("failures_before_warning"));
     let success_before_passing = number("success_before_passing");
-    table.finish(&[], problems);
+    table.finish(&[ALIAS_HINT], problems);
     (problems.len() == before).then_some(Check {
         // An agent raises shorter intervals to a second; TTL updates get a floor so that time advances.
         interval: interval?.max(if ttl.is_some() { SECOND / 100 } else { SECOND }),

@@ -71,6 +71,8 @@ pub(super) struct Checker {
     first_joins: BTreeSet<(NodeIndex, u64)>,
     /// The hosts that have left, until a peer of their next process has seen an event. Other peers do not count as its first.
     returning: Set<NodeIndex>,
+    /// When each process accepted its first event, and the peer whose state brought it, if one did.
+    first_events: Map<NodeIndex, (Nanos, Option<NodeIndex>)>,
     clusters: Clusters,
     /// The Lamport times of the coalescable events of each name.
     coalesced: Map<Box<str>, BTreeSet<u64>>,
@@ -170,6 +172,8 @@ impl Checker {
         let mut joins = self.joins.range((host, 0)..=(host, u64::MAX));
         self.first_joins.extend(joins.clone().filter(|_| is_first));
         let is_returning = stage.phase.is_live(host) && self.returning.remove(&host);
+        // The peer has written its state before it merged the events of this host.
+        let was_empty = self.first_events.get(&peer).is_some_and(|it| it.1 == Some(host));
         let peer = stage.scene.nodes[peer as usize].as_ref();
         // A host that has left is outside that peer's cluster, even if it has met others since.
         let has_left =
@@ -182,8 +186,9 @@ impl Checker {
             || is_entering
         {
             self.raise_floor(host, stage);
-            let has_no_events =
-                self.floors[&host] <= 1 || peer.is_some_and(|it| it.info().event_time <= 1);
+            let has_no_events = self.floors[&host] <= 1
+                || was_empty && is_first
+                || peer.is_some_and(|it| it.info().event_time <= 1);
             self.returning.extend((is_returning && has_no_events).then_some(host));
         }
     }
@@ -388,6 +393,7 @@ impl GossipChecker for Checker {
             Fact::Ended(_) | Fact::LeaveAsked => {
                 let forgets = !stage.scene.scenario.config.rejoin_after_leave;
                 self.floors.remove(&node);
+                self.first_events.remove(&node);
                 self.returning
                     .extend((forgets && matches!(fact, Fact::LeaveAsked)).then_some(node));
                 self.joins.retain(|(host, _)| *host != node);
@@ -416,10 +422,13 @@ impl GossipChecker for Checker {
                 self.had.entry(id).or_default().insert(node, at);
             }
             &Fact::Trace(&Trace::EventAccepted { ltime, path }) => {
+                self.first_events.entry(node).or_insert((at, None));
                 self.accepted(node, ltime, path, stage)
             }
             Fact::Trace(Trace::PushPullEnded { join, .. }) => {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
+                let first = self.first_events.get_mut(&node).filter(|it| it.0 == at);
+                first.into_iter().for_each(|it| it.1 = Some(peer));
                 self.reach(node, self.reached_by(peer, stage));
                 self.allow_skip([node, peer], is_entering, *join, stage);
                 self.merged(moment, peer, stage);

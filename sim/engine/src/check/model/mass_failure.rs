@@ -23,6 +23,8 @@ pub(super) struct MassFailure {
     /// Probes that have failed since the last ack or nack.
     pub(super) unanswered: u32,
     episode: Option<Episode>,
+    /// What a failure in this step begins, if a tick of the same step has ended `episode`.
+    next: Option<Episode>,
 }
 
 /// The node reviews it at ticks that it does not show, so its end is known only within a tick.
@@ -50,13 +52,14 @@ impl MassFailure {
         let is_cut_off = self.unanswered >= UNANSWERED_MIN && live > 0;
         let window = WINDOW + if is_cut_off { 0 } else { WINDOW_PER_MEMBER * live as u64 };
         let is_recent = |it: &&Row| step.now - it.gone_at <= interval.saturating_mul(window);
-        if self.episode.is_none()
+        if self.next.is_none()
             && interval > 0
             && (is_cut_off || failed(table).filter(is_recent).count() > live.max(1))
         {
             let older = failed(table).filter(|it| !is_recent(it)).map(|it| it.profile.node);
             let (older, seen) = (older.chain(healing.reaped()).collect_tree(), [step.now; 2]);
-            self.episode = Some(Episode { older, caused_since: None, complete_since: None, seen });
+            let place = if self.episode.is_none() { &mut self.episode } else { &mut self.next };
+            *place = Some(Episode { older, caused_since: None, complete_since: None, seen });
         }
     }
 
@@ -68,6 +71,7 @@ impl MassFailure {
         step: &Step<'_>,
     ) -> Verdict {
         let (found, now, config) = (step.node.mass_failure(step.pool), step.now, step.config);
+        let next = self.next.take();
         let Some(it) = &mut self.episode else {
             ensure!(found.is_none(), "reports a mass failure without a cause");
             return Ok(());
@@ -92,20 +96,25 @@ impl MassFailure {
         let was_complete = it.complete_since.is_some();
         it.complete_since = lost.is_empty().then(|| it.complete_since.unwrap_or(now));
         let [earliest_end, latest_end] = it.seen.map(|at| at + WINDOW * interval);
+        let may_have_ended = was_complete || lost.is_empty() || now >= earliest_end;
         let Some(found) = found else {
             self.episode = None;
             ensure!(
-                was_complete || lost.is_empty() || now >= earliest_end,
+                may_have_ended,
                 "reports no mass failure, with {} members lost and {live} live",
                 lost.len()
             );
             return Ok(());
         };
+        let found: BTreeSet<_> = found.map(|it| it.0).collect_tree();
+        if found != lost && may_have_ended && next.is_some() {
+            self.episode = next;
+            return self.check((table, healing), late_at, step);
+        }
         ensure!(
             !has_ticked(latest_end) && !it.complete_since.is_some_and(has_ticked),
             "still reports a mass failure that has ended"
         );
-        let found: BTreeSet<_> = found.map(|it| it.0).collect_tree();
         let wrong = found.symmetric_difference(&lost).next().map(|it| step.name(*it));
         ensure!(wrong.is_none(), "errs about {} in a mass failure", wrong.unwrap_or_default());
         Ok(())

@@ -72,6 +72,12 @@ pub(super) const fn state_of(item: &Item, health: Option<Health>) -> &'static st
     if let (Item::Service(_), Some(_)) = (item, health) { "registered" } else { word(health) }
 }
 
+/// The name of a service may have colons, but the last part of a check's id has none.
+fn is_check_of(id: &str, service: &str) -> bool {
+    let owner = id.strip_prefix("service:").and_then(|rest| rest.rsplit_once(':'));
+    owner.is_some_and(|it| it.0 == service) || id == maintenance_id(service)
+}
+
 /// Whether the agent lacks the token to write a row. `withdrawal` judges the services of which that is true.
 fn is_blocked(host: NodeIndex, item: &Item, row: &Row, truth: &Truth) -> bool {
     if !truth.plan.has_own_token(None) {
@@ -79,9 +85,7 @@ fn is_blocked(host: NodeIndex, item: &Item, row: &Row, truth: &Truth) -> bool {
     }
     let is_its = |name: &str| match item {
         Item::Service(id) => id == name,
-        Item::Check(id) => {
-            *id == maintenance_id(name) || id.starts_with(&format!("service:{name}:"))
-        }
+        Item::Check(id) => is_check_of(id, name),
     };
     let mut services = (0..).zip(&truth.plan.services);
     match row.held {

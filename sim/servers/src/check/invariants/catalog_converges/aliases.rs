@@ -6,15 +6,15 @@ use uwasa_catalog::local::Item;
 use uwasa_core::time::SECOND;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::check::Finding;
-use uwasa_sim_engine::fact::{Health, maintenance_id};
+use uwasa_sim_engine::fact::Health;
 use uwasa_sim_scenario::{Alias, Nanos, NodeIndex};
 
 use super::node::RECOVERY;
-use super::{Checker, word};
+use super::{Checker, is_check_of, word};
 use crate::check::server::Truth;
 
-/// How often an agent reads the targets of its aliases.
-const INTERVAL: Nanos = 2 * SECOND;
+/// A client fetches the targets of its aliases every 2 s, and evaluates what it has fetched once a second.
+const INTERVAL: Nanos = 3 * SECOND;
 
 /// For each alias that differs from its target, by its host and service: the status that it should have, and since when.
 pub(super) type Behind = BTreeMap<(NodeIndex, u32), (Health, Nanos)>;
@@ -28,10 +28,10 @@ impl Checker {
         let Some(rows) = self.nodes.get(&host).map(|it| &it.rows).filter(is_stored) else {
             return Health::Critical;
         };
-        let (prefix, alias) = (format!("service:{service}:"), Alias::check_id(service));
+        let alias = Alias::check_id(service);
         let counts = |id: &str| {
             let is_of_node = !id.starts_with("service:") && !id.starts_with("_service_");
-            is_of_node || id == maintenance_id(service) || id.starts_with(&prefix) && id != alias
+            is_of_node || is_check_of(id, service) && id != alias
         };
         let checks = rows.iter().filter(|it| matches!(it.0, Item::Check(id) if counts(id)));
         let serf_health = self.members.get(&host).and_then(|it| it.stored);
@@ -48,20 +48,17 @@ impl Checker {
                 else {
                     continue;
                 };
-                let held = node.rows.get(&item).and_then(|it| Some((it.held?, it.held_at)));
-                let Some(((held, held_at), led)) = held.zip(truth.led_since(host)) else {
-                    continue;
-                };
-                let wanted = if truth.token(host, Some(index)).0 {
-                    self.mirrored(target, &alias.service)
-                } else {
-                    Health::Critical
-                };
+                let held = node.rows.get(&item).and_then(|it| it.held);
+                let Some((held, led)) = held.zip(truth.led_since(host)) else { continue };
+                let may_read = truth.token(host, Some(index)).0;
+                let wanted =
+                    if may_read { self.mirrored(target, &alias.service) } else { Health::Critical };
+                finding.exercise();
                 if held == wanted {
                     continue;
                 }
                 let earlier = before.get(&(host, index)).filter(|it| it.0 == wanted);
-                let since = earlier.map_or(at, |it| it.1).max(held_at);
+                let since = earlier.map_or(at, |it| it.1);
                 // A read that a fault has delayed can outlast the writes that prove the agent's recovery.
                 let recovered = led + RECOVERY + truth.plan.agent.rpc_hold_timeout;
                 if since.max(recovered) + INTERVAL >= latest {
@@ -70,10 +67,16 @@ impl Checker {
                 }
                 finding.violate(at, || {
                     let [held, wanted] = [held, wanted].map(|it| word(Some(it)));
-                    let ([host, target], since) = ([host, target].map(|it| truth.name(it)), nanos_text(since));
+                    let ([host, target], since) =
+                        ([host, target].map(|it| truth.name(it)), nanos_text(since));
+                    let cause = if may_read {
+                        format!("{} on {target} has been {wanted}", alias.service)
+                    } else {
+                        "its token has had no rights".to_owned()
+                    };
                     format!(
-                        "the alias of {} on {host} is {held}, but for its token {} on {target} has been {wanted} since {since}",
-                        service.name, alias.service
+                        "the alias of {} on {host} is {held}, but {cause} since {since}",
+                        service.name
                     )
                 });
             }
@@ -105,11 +108,13 @@ mod tests {
 
     #[test]
     fn an_alias_must_follow_the_checks_of_its_target_and_of_that_node_but_no_others() {
-        assert_eq!(verdict("service:web:1", 105), "");
+        assert_eq!(verdict("service:web:1", 106), "");
         for check in ["service:web:1", "_service_maintenance:web", "_node_maintenance"] {
-            assert!(verdict(check, 106).ends_with("has been critical since 100s"), "{check}");
+            assert!(verdict(check, 107).ends_with("has been critical since 100s"), "{check}");
         }
-        for check in ["service:job:1", "_service_maintenance:job", "service:web:alias"] {
+        for check in
+            ["service:job:1", "service:web:x:1", "_service_maintenance:job", "service:web:alias"]
+        {
             assert_eq!(verdict(check, 500), "", "{check}");
         }
     }

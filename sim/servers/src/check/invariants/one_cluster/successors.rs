@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use uwasa_sim_engine::fact::{HostState, Moment, ServerFact};
-use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::server::Truth;
 
@@ -15,6 +15,8 @@ pub(super) struct Successors {
     started: BTreeMap<NodeIndex, Nanos>,
     /// The last recovery: from which cluster, and how many clusters there have been with its own.
     recovery: Option<(Option<u64>, usize)>,
+    /// A server has taken an operator's confirmation of its move, or has recovered a cluster.
+    is_permitted: bool,
 }
 
 impl Successors {
@@ -33,12 +35,14 @@ impl Successors {
                 _ = self.started.insert(node, at)
             }
             ServerFact::NewClusterId => {
-                let missing = truth.name(self.missing_voter(at, node, truth)?);
+                let missing = truth.name(self.missing_voter(node, truth)?);
                 return Some(format!(
                     "goes on under a new cluster id without {missing}, although nobody has confirmed its move"
                 ));
             }
+            ServerFact::MoveConfirmed => self.is_permitted = true,
             ServerFact::Recovered { .. } => {
+                self.is_permitted = true;
                 let (host, clusters) = (truth.host(node), truth.clusters.len());
                 let before = self.recovery.replace((host.cluster, clusters + 1));
                 let sees_leader = truth.leader.is_some_and(|(leader, since)| {
@@ -53,14 +57,8 @@ impl Successors {
     }
 
     /// A voter that this server cannot have met since its start. An outdated server may know only an earlier configuration.
-    fn missing_voter(&self, at: Nanos, node: NodeIndex, truth: &Truth) -> Option<NodeIndex> {
-        let mut commands = truth.plan.actions.iter().filter(|it| it.at <= at);
-        if commands.any(|it| {
-            matches!(
-                it.kind,
-                ActionKind::ConfirmMove | ActionKind::Recover | ActionKind::RequestRecovery
-            )
-        }) {
+    fn missing_voter(&self, node: NodeIndex, truth: &Truth) -> Option<NodeIndex> {
+        if self.is_permitted {
             return None;
         }
         let started = self.started.get(&node)?;

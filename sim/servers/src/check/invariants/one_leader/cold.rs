@@ -9,7 +9,9 @@ const SKIPPED_TERMS: u64 = 1_000;
 #[derive(Debug, Default)]
 pub(super) struct Cold {
     has_led: bool,
-    /// The next leader may need no election, or be the first of a new cluster.
+    /// A single voter needs no election.
+    is_single: bool,
+    /// The next leader may be the first of a new cluster.
     is_exempt: bool,
     /// While there has been no leader since all servers were down: the lowest term with which one has started.
     lowest: Option<u64>,
@@ -19,7 +21,10 @@ impl Cold {
     /// Returns what the server has done wrong.
     pub(super) fn observe(&mut self, fact: &ServerFact, truth: &Truth) -> Option<String> {
         match fact {
-            ServerFact::Membership { voters, .. } => self.is_exempt |= voters.len() < 2,
+            ServerFact::Membership { voters, .. } => {
+                self.is_single = voters.len() < 2;
+                self.is_exempt |= self.is_single;
+            }
             ServerFact::Recovered { .. } | ServerFact::DiskDamaged(DiskDamage::Wiped) => {
                 self.is_exempt = true
             }
@@ -32,7 +37,8 @@ impl Cold {
             ServerFact::Synced { term, .. } => self.lowest = self.lowest.map(|it| it.min(*term)),
             ServerFact::Leads { term } => {
                 self.has_led = true;
-                let lowest = self.lowest.take().filter(|_| !self.is_exempt)?;
+                let is_exempt = std::mem::replace(&mut self.is_exempt, self.is_single);
+                let lowest = self.lowest.take().filter(|_| !is_exempt)?;
                 return (term.saturating_sub(lowest) < SKIPPED_TERMS).then(|| {
                     format!("leads in term {term} after a restart of all servers in term {lowest}")
                 });

@@ -7,6 +7,7 @@ use uwasa_sim_scenario::Nanos;
 
 use super::FAILURES;
 use crate::check::server::Truth;
+use crate::cluster::limits::EXCEEDED;
 
 #[derive(Debug, Default)]
 pub(super) struct FullDisk {
@@ -37,8 +38,10 @@ impl FullDisk {
                 self.disturbed_until = self.disturbed_until.max(at.saturating_add(*takes));
             }
             ServerFact::Call(call) if call.kind == CallKind::Read => {
-                match call.result {
+                match &call.result {
                     CallResult::Ok => (self.has_served, self.failures) = (true, 0),
+                    // `rate_limits` judges whether the refusal is right.
+                    CallResult::Error(error) if error.contains(EXCEEDED) => {}
                     CallResult::Timeout | CallResult::Error(_) if self.owes(call.began, truth) => {
                         self.failures += 1;
                         if self.failures == FAILURES {
