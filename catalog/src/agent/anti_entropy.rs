@@ -54,6 +54,8 @@ pub(super) struct AntiEntropy {
     written: VecDeque<(Instant, Vec<Change>)>,
     /// The next round compares all local items again.
     verifies_all: bool,
+    /// This server has compared local changes with its own rows while it had no leader. Those may lack a row that is to be removed.
+    has_compared_without_leader: bool,
     /// An entry of this server's log that is not applied yet, and when it was the last one.
     unapplied: Option<(u64, Instant)>,
     /// What ACLs keep out of the catalog, and why. `None` is the node.
@@ -111,6 +113,7 @@ impl Default for AntiEntropy {
             is_requested: false,
             written: VecDeque::new(),
             verifies_all: false,
+            has_compared_without_leader: false,
             unapplied: None,
             blocked: BTreeMap::new(),
             accepted: BTreeSet::new(),
@@ -267,6 +270,8 @@ impl Agent {
         let is_calm =
             !self.local.has_changes() && pushed.is_empty() && self.anti_entropy.blocked.is_empty();
         self.mark_for_verification();
+        let is_cut_off = self.is_server() && self.view.status.leader.is_none() && store.index() > 0;
+        self.anti_entropy.has_compared_without_leader |= is_cut_off && self.local.has_changes();
         self.anti_entropy.withdrawals.release(&mut self.local);
         let Some(round) = &mut self.anti_entropy.round else { return };
         let store = round.rows.take().unwrap_or(store);
@@ -517,7 +522,9 @@ impl Agent {
 
     pub(super) fn verify_all(&mut self) {
         self.anti_entropy.verifies_all = true;
-        self.request_sync(false);
+        let is_full = self.view.status.leader.is_some()
+            && std::mem::take(&mut self.anti_entropy.has_compared_without_leader);
+        self.request_sync(is_full);
     }
 
     fn end_sync(&mut self) {

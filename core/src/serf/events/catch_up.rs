@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::UserEvents;
+use super::{UserEvents, bit};
 use crate::event::UserEvent;
 use crate::layer::SwimCx;
 use crate::msg::serf::UserEventMessage;
@@ -115,6 +115,10 @@ impl Serf {
             slot.events.iter().position(|it| *it.0 == *message.name && it.1 == payload)
         });
         if let Some(place) = position.and_then(|it| self.catch_up.withheld.take(&(ltime, it))) {
+            if message.coalesce {
+                // The push/pull did not say so, and a replay of the older events must not undo this one.
+                self.events.mark_coalescable(place);
+            }
             self.run_withheld(place, message.coalesce, EventPath::Gossip, cx);
         }
     }
@@ -160,6 +164,13 @@ impl Serf {
 }
 
 impl UserEvents {
+    fn mark_coalescable(&mut self, (ltime, position): (u64, usize)) {
+        let index = self.index(ltime);
+        if let Some(slot) = &mut self.ring[index] {
+            slot.coalescable |= bit(position);
+        }
+    }
+
     /// How many of these Lamport times have no event in the buffer.
     fn missing(&self, ltimes: &Range<u64>) -> u64 {
         let found = self.ring.iter().flatten().filter(|slot| ltimes.contains(&slot.ltime));

@@ -126,6 +126,8 @@ pub(super) struct Process {
     pub(super) reported: Reported,
     /// With rate limits: the request that the agent is taking.
     pub(super) arrival: Option<Charge>,
+    /// The refusals of this step that do not belong to `arrival`.
+    pub(super) late_refusals: Vec<Charge>,
     /// Under rate limits: the calls that block at a server.
     pub(super) queries: BTreeSet<u64>,
     pub(super) is_provisioning: bool,
@@ -156,6 +158,7 @@ impl Process {
             revision: None,
             reported: Reported::default(),
             arrival: None,
+            late_refusals: Vec::new(),
             queries: Default::default(),
             is_provisioning: false,
             tls: plan.guards.certificate_lifetime.map(|_| Box::default()),

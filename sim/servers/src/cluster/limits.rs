@@ -136,16 +136,23 @@ impl Cluster {
             let late =
                 Charge { clock, class, is_sure: false, has_priority: false, is_refused: true };
             // A client may refuse a request that has waited, while it takes another.
-            let own = process.arrival.take_if(|_| process.agent.server().is_some());
-            let charge = own.map_or(late, |it| Charge { is_refused: true, ..it });
-            self.facts.emit(host, ServerFact::Charged(charge));
+            match process.arrival.take_if(|_| process.agent.server().is_some()) {
+                Some(it) => {
+                    self.facts.emit(host, ServerFact::Charged(Charge { is_refused: true, ..it }))
+                }
+                None => process.late_refusals.push(late),
+            }
             process.arrival.iter_mut().for_each(|it| it.is_sure = false);
         }
     }
 
-    /// The agent has not refused the request that has arrived.
+    /// The agent has not refused the request that has arrived. Its other refusals are reported now, because the call that has
+    /// used up the limit may have been a later output of the same step.
     pub(super) fn end_arrival(&mut self, host: NodeIndex) {
-        let Some(process) = self.process(host) else { return };
+        let Some(process) = &mut self.hosts[host as usize].process else { return };
+        for charge in process.late_refusals.drain(..) {
+            self.facts.emit(host, ServerFact::Charged(charge));
+        }
         if let Some(mut charge) = process.arrival.take() {
             charge.is_sure &= process.agent.server().is_some();
             self.facts.emit(host, ServerFact::Charged(charge));

@@ -186,7 +186,13 @@ impl Cluster {
                 it.local.waiting.extend(push.map(|id| (id, (edit, at))));
                 is_answered = push.is_none();
             }
-            Parsed::Servers(request) => _ = process.agent.submit(RpcRequest::Api(request), now),
+            Parsed::Servers(request) => {
+                let request = RpcRequest::Api(request);
+                self.note_arrival(host, &request, context);
+                if let Some(process) = self.process(host) {
+                    process.agent.submit(request, now);
+                }
+            }
             Parsed::Response(response) => {
                 let (at, name, why) =
                     (nanos_text(at), &it.context.node, String::from_utf8_lossy(&response.body));

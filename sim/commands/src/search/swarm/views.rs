@@ -119,7 +119,8 @@ fn readers(dice: &mut Dice, size: Size, end: Nanos, draft: &mut Draft) -> Table 
         let until = end.min(at + dice.time(SECOND / 10, 20 * SECOND));
         draft.lasting(at, until, [("maintenance", texts([host])), ("service", SERVICE.into())]);
     }
-    if dice.percent(25) {
+    // A client that has lost all its servers cannot tell a copy from moved servers: docs/consul/two-clusters.md.
+    if dice.percent(25) && !draft.labels.contains(super::cluster::COPY_LABEL) {
         draft.labels.insert("views without servers");
         let at = draft.moment(dice, 12 * SECOND);
         let sides = [0..size.servers, size.servers..size.nodes].map(|it| texts(it.map(name)));

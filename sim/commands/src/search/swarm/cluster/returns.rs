@@ -66,7 +66,7 @@ fn originals(mut at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> N
 
 /// A staging cluster starts on copies of all disks, and later reaches the network of the original.
 fn copies(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
-    draft.labels.insert("operation: a copy of the cluster joins gossip");
+    draft.labels.insert(super::COPY_LABEL);
     let spares = SERVERS..2 * SERVERS;
     let others = (0..size.nodes).filter(|it| !spares.contains(it));
     let (apart, back) = (sides(spares.clone().map(name), others.map(name)), at + 2 * MOVE);

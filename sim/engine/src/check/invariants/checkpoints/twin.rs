@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use uwasa_core::config::Config;
 use uwasa_core::internal::Sweeps;
-use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, StreamInput};
+use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, StreamAction, StreamInput};
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::recording::{Recorder, RecorderOptions, Recording, Replayed};
@@ -29,6 +29,8 @@ pub(super) struct Twin {
     has_freed_names: bool,
     /// The receivers and the sizes of the datagrams of the current call: those of the copy, and those of the original.
     sent: [Vec<(SocketAddr, usize)>; 2],
+    /// Whether each of the two has written to a stream in the current call.
+    has_written: [bool; 2],
 }
 
 fn record(node: &Node, pool: &Pool, secrets: bool) -> Recorder {
@@ -75,6 +77,10 @@ fn datagram(output: &Output<'_>) -> Option<(SocketAddr, usize)> {
     Some((*to, bytes.len()))
 }
 
+const fn is_write(output: &Output<'_>) -> bool {
+    matches!(output, Output::Stream { action: StreamAction::Send(_), .. })
+}
+
 impl Twin {
     pub(super) fn of(node: &Node, pool: &Pool, config: Config) -> Result<Self, String> {
         let Replayed { node, pool, .. } = replay(record(node, pool, true))?;
@@ -90,6 +96,7 @@ impl Twin {
             is_fed: false,
             has_freed_names: false,
             sent,
+            has_written: [false; 2],
         };
         twin.sweep();
         Ok(twin)
@@ -115,6 +122,7 @@ impl Twin {
             Io::NoncesRenewed | Io::Stuck => Ok(false),
             Io::Output(output) => {
                 self.sent[1].extend(datagram(output));
+                self.has_written[1] |= is_write(output);
                 Ok(true)
             }
             Io::Drained if !std::mem::take(&mut self.is_fed) && node.deadline().is_none() => {
@@ -153,6 +161,7 @@ impl Twin {
         }
         while let Some(output) = out.pop() {
             self.sent[0].extend(datagram(&output));
+            self.has_written[0] |= is_write(&output);
         }
         (self.inputs, self.is_fed) = (self.inputs + 1, true);
         if self.inputs.is_multiple_of(SWEEP_EVERY) && self.node.deadline().is_some() {
@@ -180,7 +189,11 @@ impl Twin {
         {
             Err("has other timers, clocks or queues than the original".into())
         } else {
-            Ok(self.inputs < INPUTS_MAX)
+            // Like an agent with a recorder, the copy does not answer the streams of an application. If the original does, its
+            // nonce changes all later random choices.
+            let is_apart = std::mem::take(&mut self.has_written) == [false, true]
+                && original.keyring().is_enabled();
+            Ok(self.inputs < INPUTS_MAX && !is_apart)
         }
     }
 
