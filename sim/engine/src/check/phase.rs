@@ -72,6 +72,8 @@ pub struct Phase {
     pub has_own_rules: bool,
     /// The processes that have applied an entry of a Raft log, and since when.
     pub(super) applied_since: Map<NodeIndex, Nanos>,
+    /// When a restarted host last merged the state of another.
+    pub(super) merged_at: Map<[NodeIndex; 2], Nanos>,
     has_strangers: bool,
     has_bandwidth: bool,
     /// A host has learnt of a member of another cluster.
@@ -118,6 +120,7 @@ impl Phase {
                     && !it.legacy_rules
             }),
             applied_since: Map::default(),
+            merged_at: Map::default(),
             has_strangers: scenario.has_strangers(),
             has_bandwidth: scenario.network.bandwidth > 0,
             is_merged: false,
@@ -271,6 +274,9 @@ impl Phase {
             && self.exemptions.watch_line(moment, world)
         {
             self.accuse(moment.at);
+        }
+        if let Some(peer) = self.merged_from(fact).filter(|_| self.process(moment.node).life > 1) {
+            self.merged_at.insert([moment.node, peer], moment.at);
         }
         match (kind, fact) {
             (_, Fact::Input(input)) => {

@@ -65,7 +65,7 @@ pub(super) fn first_difference(
                 && phase.connected(observer, subject)
                 && is_due(side, subject)
             {
-                about_living(node, subject, stage)
+                about_living((observer, node), subject, stage)
             } else {
                 None
             };
@@ -79,7 +79,11 @@ pub(super) fn first_difference(
 
 /// Who lives is shown as leaving for good if it has heard of the leave by push/pull only: that carries the Lamport time and
 /// not the kind of the intent, so the member takes it for a join, and has nothing to refute.
-fn about_living(observer: &Node, subject: NodeIndex, stage: Stage<'_>) -> Option<String> {
+fn about_living(
+    (host, observer): (NodeIndex, &Node),
+    subject: NodeIndex,
+    stage: Stage<'_>,
+) -> Option<String> {
     let pool = stage.scene.pool;
     let owner = stage.scene.nodes[subject as usize].as_ref()?;
     let truth = owner.member(owner.id(), pool)?;
@@ -97,7 +101,11 @@ fn about_living(observer: &Node, subject: NodeIndex, stage: Stage<'_>) -> Option
     // Gossip does not replace a record of the member's own incarnation that was forged, or replayed from its last process.
     let (topic, tampering) =
         (Topic::Record(truth.name.into(), truth.incarnation), &stage.phase.tampering);
-    let is_stale = stage.phase.process(subject).life > 1 && tampering.is_replayed(&topic);
+    // Nor does it replace one that the last process has left. The member refutes that when it gets this observer's state.
+    let process = stage.phase.process(subject);
+    let has_met =
+        stage.phase.merged_at.get(&[subject, host]).is_some_and(|at| *at >= process.started_at);
+    let is_stale = process.life > 1 && (tampering.is_replayed(&topic) || !has_met);
     (!is_stale && !tampering.is_forged(&topic)).then(|| "with the wrong tags or address".into())
 }
 

@@ -262,7 +262,16 @@ impl ClusterChecker for Checker {
         match *fact {
             ServerFact::Local { ref step, .. } => match *step {
                 LocalStep::Holds(ref item, health) => {
-                    self.nodes.entry(node).or_default().hold(at, item, health)
+                    let it = self.nodes.entry(node).or_default();
+                    it.hold(at, item, health);
+                    // It may get its vote before the next tick.
+                    if truth.host(node).is_server
+                        && !truth.membership.votes(node)
+                        && truth.leader.is_some()
+                        && !it.agrees()
+                    {
+                        it.drifted.get_or_insert(at);
+                    }
                 }
                 LocalStep::Started(..) => self.nodes.entry(node).or_default().restart(at),
                 LocalStep::Edited(Edit::Drift(..), _) => {

@@ -92,8 +92,12 @@ fn replaced_voter(dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
     let Some(voter) = reserve(draft, &[dice.index(size.servers)], (at, until)) else {
         return false;
     };
+    let added = until - dice.time(0, 2 * SECOND);
+    if reserve(draft, &[size.servers], (added, added)).is_none() {
+        return false;
+    }
     draft.fault(at, [("crash", voter.clone())]);
-    draft.fault(until - dice.time(0, 2 * SECOND), [("add_server", name(size.servers).into())]);
+    draft.fault(added, [("add_server", name(size.servers).into())]);
     draft.fault(until, [("restart", voter)]);
     true
 }
