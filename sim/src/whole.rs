@@ -2,6 +2,7 @@
 
 use uwasa_sim_commands::program::Program;
 use uwasa_sim_library::LIBRARY;
+use uwasa_sim_real::Runner;
 use uwasa_sim_servers::{AgentFiles, ServerPlugin};
 
 #[cfg(not(feature = "mutants"))]
@@ -18,4 +19,5 @@ pub(crate) static WHOLE: Program = Program {
     library: &LIBRARY,
     plugin: Some(&ServerPlugin),
     translator: Some(&AgentFiles),
+    real: Some(&Runner(&ServerPlugin)),
 };

@@ -13,12 +13,13 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::push::Pushes;
+use super::reverted::log_reverted;
 use super::task::Purpose;
 use super::timers::Timer;
 use super::withdrawal::{Deputy, Remedy, Withdrawals, has_unreported_node_failure};
 use super::{Agent, ClusterError, Response};
 use crate::acl::Denied;
-use crate::entry::{Change, Deregistration, Registration};
+use crate::entry::{Change, Registration};
 use crate::http::TokenKind;
 use crate::local::{Item, Local, Source, Stage, item_of};
 use crate::rpc::{Credential, RpcRequest, RpcResponse};
@@ -574,28 +575,5 @@ fn describe(item: Option<&Item>) -> String {
         Some(Item::Service(id)) => format!("service {id:?}"),
         Some(Item::Check(id)) => format!("check {id:?}"),
         None => "this node".to_owned(),
-    }
-}
-
-/// Logs that anti-entropy reverts a direct edit of the catalog, so that its author can find out why it vanished.
-fn log_reverted(change: &Change, store: &Store) {
-    let (node, id, what) =
-        if let Change::Register(Registration { node, service, checks, .. }) = change {
-            // New output of a check is no edit.
-            let edited = checks.iter().find(|check| {
-                store
-                    .checks()
-                    .get(&node.name, &check.id)
-                    .is_none_or(|row| row.check.status != check.status)
-            });
-            let id = service.as_ref().map(|service| &service.id).or(edited.map(|check| &check.id));
-            (&node.name, id, "restores")
-        } else if let Change::Deregister(Deregistration { node, service_id, check_id }) = change {
-            (node, service_id.as_ref().or(check_id.as_ref()), "removes")
-        } else {
-            return;
-        };
-    if let Some(id) = id {
-        tracing::info!(target: "agent", "agent {node} {what} {id} in the catalog: services and checks of its node are changed at the agent");
     }
 }

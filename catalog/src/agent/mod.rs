@@ -45,6 +45,7 @@ mod readiness;
 mod recent;
 mod response;
 pub mod restore;
+mod reverted;
 mod seeds;
 mod task;
 mod timers;

@@ -1,6 +1,7 @@
 //! What a program hands to the commands.
 
 use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::real::RealRunner;
 use uwasa_sim_scenario::Library;
 use uwasa_sim_scenario::config_files::{ConfigFiles, Translator};
 
@@ -14,6 +15,8 @@ pub struct Program {
     pub plugin: Option<&'static dyn Plugin>,
     /// For `--config-file`; it comes with the servers.
     pub translator: Option<&'static dyn Translator>,
+    /// For `--real`; it comes with the servers.
+    pub real: Option<&'static dyn RealRunner>,
 }
 
 impl Program {

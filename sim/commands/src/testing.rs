@@ -10,4 +10,5 @@ pub(crate) static PROGRAM: Program = Program {
     library: &LIBRARY,
     plugin: Some(&ServerPlugin),
     translator: Some(&AgentFiles),
+    real: None,
 };

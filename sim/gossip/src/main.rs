@@ -9,8 +9,13 @@ use uwasa_sim_commands::cli::{Exit, Invocation};
 use uwasa_sim_commands::program::Program;
 use uwasa_sim_library::LIBRARY;
 
-static GOSSIP: Program =
-    Program { commit: uwasa_commit::commit!(), library: &LIBRARY, plugin: None, translator: None };
+static GOSSIP: Program = Program {
+    commit: uwasa_commit::commit!(),
+    library: &LIBRARY,
+    plugin: None,
+    translator: None,
+    real: None,
+};
 
 /// Beginnings of the variables by which `cargo run` describes this package. Some build scripts watch them, and would run again.
 const OF_PACKAGE: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];

@@ -114,10 +114,11 @@ pub(super) fn screen(
     writes.into_iter().for_each(|it| zones::requests(page, it));
     page.element("p class=\"lead\"", &unwrapped(&scenario.description));
     let setting = format!(
-        "Scenario {}: {}, {} s of virtual time each. Configuration {:016x}.",
+        "Scenario {}: {}, {} s of {} time each. Configuration {:016x}.",
         scenario.name,
         Facts::new(scenario).setting(pool.results.len()),
         trimmed(seconds(scenario.duration), 3),
+        if pool.real.is_some() { "real" } else { "virtual" },
         scenario.config_hash
     );
     page.element("p class=\"none\"", &setting);
@@ -157,7 +158,10 @@ pub(super) fn verdict(page: &mut Page, root: &PoolSummary<'_>, datacenters: &[Po
     let missed = expects.iter().filter(|it| !it.met).count();
     let (all, violated) =
         (counted(expects.len(), "expectation"), counted(broken.len(), "invariant"));
+    let has_exits = root.real.as_ref().is_some_and(|it| it.exits().next().is_some());
     let (class, text) = match outcome.met {
+        _ if root.is_inconclusive() => ("none", "INCONCLUSIVE: the machine was too busy".into()),
+        false if has_exits => ("miss", "FAIL: an agent has exited by itself".into()),
         false if broken.is_empty() => ("miss", format!("MISS: {missed} of {all} not met")),
         false if scenario.is_wan => ("miss", format!("FAIL: violated {}", broken.join(", "))),
         false if outcome.has_application() => {

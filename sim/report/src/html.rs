@@ -8,7 +8,7 @@ use uwasa_sim_scenario::{Datacenter, Scenario};
 use super::facts::{Facts, places, portable};
 use super::figures::Figure;
 use super::markup::{Page, escape};
-use super::{Configuration, first, invariants, see, split_checks, tables, zones};
+use super::{Configuration, first, invariants, overlay, real, see, split_checks, tables, zones};
 
 /// The whole page. Each figure comes with its SVG, if it has one; `first` are those on the first screen.
 pub(super) fn page(
@@ -26,8 +26,13 @@ pub(super) fn page(
         recorded.map_or("", |_| see::STYLE),
         if split_checks::splits(pool).is_empty() { "" } else { split_checks::page::STYLE },
     ];
-    let mut page = Page::new(&format!("{} – simulation report", scenario.name), &styles.concat());
+    let kind = if pool.real.is_some() { "report of a real run" } else { "simulation report" };
+    let mut page = Page::new(&format!("{} – {kind}", scenario.name), &styles.concat());
     first::screen(&mut page, pool, configuration, first);
+    if let Some(real) = &pool.real {
+        let own = figures.iter().filter(|it| it.0.stem.starts_with(overlay::REAL));
+        real::section(&mut page, pool, real, &Vec::from_iter(own.filter_map(|it| it.1.as_deref())));
+    }
     verdicts(&mut page, scenario, outcome);
     invariants::section(&mut page, pool);
     zones::lock_section(&mut page, pool);
@@ -39,9 +44,11 @@ pub(super) fn page(
         tables::key_numbers(page, pool, &facts);
     });
     notes(&mut page, outcome);
-    page.fold("Totals", "datagrams, bytes, probes of all seeds", false, |page| {
-        tables::totals(page, results);
-    });
+    if pool.real.is_none() {
+        page.fold("Totals", "datagrams, bytes, probes of all seeds", false, |page| {
+            tables::totals(page, results);
+        });
+    }
     page.fold("Results by seed", &counted(results.len(), "seed"), false, |page| {
         tables::seeds(page, pool);
     });
@@ -103,8 +110,9 @@ fn missed_seeds(page: &mut Page, expect: &ExpectOutcome) {
 
 /// Every picture but those on the first screen.
 fn pictures(page: &mut Page, figures: &[(Figure, Option<String>)], first: &[first::Picture]) {
-    let others =
-        || figures.iter().filter(|(it, _)| first.iter().all(|first| it.stem != first.stem));
+    let is_shown =
+        |stem: &str| stem.starts_with(overlay::REAL) || first.iter().any(|it| it.stem == stem);
+    let others = || figures.iter().filter(|(it, _)| !is_shown(&it.stem));
     let drawn = others().filter(|(_, drawing)| drawing.is_some()).count();
     page.fold("More charts", &counted(drawn, "chart"), false, |page| {
         for (figure, drawing) in others() {
@@ -143,7 +151,7 @@ fn source(page: &mut Page, pool: &PoolSummary<'_>, configuration: &Configuration
     let command = if pool.outcome.has_application() {
         "cargo test".into()
     } else {
-        command(pool.scenario, &pool.outcome.seeds)
+        command(pool.scenario, &pool.outcome.seeds) + pool.real.as_ref().map_or("", |it| &it.flags)
     };
     page.fold("The scenario", "the file, and the command that reruns it", false, |page| {
         if !configuration.is_empty() {
@@ -153,10 +161,15 @@ fn source(page: &mut Page, pool: &PoolSummary<'_>, configuration: &Configuration
         }
         page.element("p", "The scenario as it ran, including command-line overrides:");
         page.element("pre", &pool.scenario.text);
-        page.element(
-            "p",
-            "This command gives the same trace hashes on any machine, with any number of jobs:",
-        );
+        let promise = match pool.real {
+            Some(_) => {
+                "This command repeats the run. Real programs never run twice in the same way:"
+            }
+            None => {
+                "This command gives the same trace hashes on any machine, with any number of jobs:"
+            }
+        };
+        page.element("p", promise);
         page.element("pre", &command);
     });
 }

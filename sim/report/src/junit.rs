@@ -2,6 +2,7 @@
 
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::results::Summary;
+use uwasa_sim_engine::results::real::NEEDS_INSIDE;
 
 use super::markup;
 
@@ -55,7 +56,8 @@ impl Suite {
             for it in &pool.outcome.expects {
                 let verdict =
                     it.misses.first().filter(|_| !it.met).map_or(Verdict::Passed, |miss| {
-                        let (seed, replay) = (miss.seed, outcome.replay_command(miss.seed, sets));
+                        let (seed, replay) =
+                            (miss.seed, summary.root().replay_command(miss.seed, sets));
                         let held = format!("held in {} of {} seeds", it.held, it.seeds);
                         Verdict::Failed(format!(
                             "{held}; seed {seed}: {}\n{} {}\n{replay}",
@@ -69,11 +71,17 @@ impl Suite {
             let verdict = match &it.first {
                 Some(first) => {
                     let (at, replay) =
-                        (nanos_text(first.at), outcome.replay_command(first.seed, sets));
+                        (nanos_text(first.at), summary.root().replay_command(first.seed, sets));
                     Verdict::Failed(format!(
                         "seed {} at {at}: {}\n{replay}",
                         first.seed, first.text
                     ))
+                }
+                None if it.unchecked
+                    && summary.root().scenario.checks(it.name)
+                    && summary.root().real.is_some() =>
+                {
+                    Verdict::Skipped(NEEDS_INSIDE)
                 }
                 None if it.unchecked => Verdict::Skipped("listed in `unchecked`"),
                 None if summary.root().undecided.contains_key(it.name) => {
@@ -83,6 +91,13 @@ impl Suite {
                 None => Verdict::Passed,
             };
             cases.push((format!("invariant {}", it.name), verdict));
+        }
+        let exits = summary.root().real.iter().flat_map(|it| it.exits());
+        cases.extend(
+            exits.map(|it| ("agents keep running".to_owned(), Verdict::Failed(it.clone()))),
+        );
+        if summary.root().is_inconclusive() {
+            cases = vec![("run".into(), Verdict::Error("inconclusive: the machine was too busy"))];
         }
         Self { name: outcome.scenario.clone(), seconds: outcome.timing.wall_s, cases }
     }

@@ -35,6 +35,7 @@ mod overlaps;
 pub mod overlay;
 pub mod plot;
 mod queries;
+mod real;
 mod see;
 mod servers;
 #[cfg(test)]
@@ -143,6 +144,7 @@ pub fn save_pool(
         let seed = servers::RecordedSeed { scenario, document, servers };
         figures.splice(0..0, servers::figures(seed));
     }
+    figures.extend(overlay::real_figures(pool));
     let pictures = first::Picture::all(pool, &figures)?;
     for figure in figures {
         let drawing = match &figure.chart {
@@ -192,7 +194,10 @@ fn is_ours(name: &str) -> bool {
         })
     };
     let picture = name.rsplit_once('.').is_some_and(|(stem, ending)| {
-        (STEMS.contains(&stem) || stem.starts_with("convergence-") || is_key(stem))
+        (STEMS.contains(&stem)
+            || stem.starts_with("convergence-")
+            || stem.starts_with(overlay::REAL)
+            || is_key(stem))
             && (ending == "svg" || ending == "png")
     });
     picture || [history::document::FILE, "federation.json", flight::FILE, RERUN].contains(&name)

@@ -5,16 +5,19 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use thiserror::Error;
 use uwasa_sim_base::{count, counted, folder, input, quantile, quantile_among, seconds, sorted};
+use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_scenario::Scenario;
 
 use super::axis::{Axis, round_up};
-use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
+use super::chart::{BLUE, Band, Chart, Curve, Stroke, VERMILLION};
 use super::facts::Facts;
-use super::figures::{POINTS, fan_curves};
+use super::figures::{Figure, POINTS, fan_curves};
 use super::stats::{Fan, fans, grid};
-use super::{ReportError, canvas};
+use super::{ReportError, canvas, flags};
 
+/// The beginning of the names of the charts in the report of a real run.
+pub(super) const REAL: &str = "real-";
 /// Shares of the audience whose times are in the table, in permille.
 const SHARES: [(u32, &str); 4] = [(500, "50 %"), (950, "95 %"), (990, "99 %"), (1_000, "all")];
 
@@ -153,6 +156,59 @@ pub fn draw(
     Ok(Overlay { files, table: table(&pairs) })
 }
 
+/// The charts that draw the runs of `sim run --real` over the simulated seeds.
+pub(super) fn real_figures(pool: &PoolSummary<'_>) -> Vec<Figure> {
+    let Some(real) = &pool.real else { return Vec::new() };
+    let facts = Facts::new(pool.scenario);
+    let both = pairs(&real.simulated, &[]).into_iter().zip(pairs(&pool.results, &[]));
+    let pairs = both.map(|(pair, real)| Pair { measured: real.simulated, ..pair });
+    let pairs = pairs.filter(|pair| !pair.simulated.is_empty() && !pair.measured.is_empty());
+    let charts = pairs.map(|pair| (pair.stem, chart(&facts, &pair)));
+    let figure = |(stem, chart): (&str, Chart)| Figure {
+        stem: format!("{REAL}{stem}"),
+        title: chart.title.clone(),
+        caption: String::new(),
+        chart: Some(chart),
+    };
+    charts.chain([("view", view_chart(&facts, pool, &real.simulated))]).map(figure).collect()
+}
+
+/// The share of the pairs of live nodes that see each other, over the whole run.
+fn view_chart(facts: &Facts, pool: &PoolSummary<'_>, simulated: &[SeedResult]) -> Chart {
+    let end = seconds(pool.scenario.duration);
+    let share = |result: &SeedResult, t: f64| {
+        let before = result.convergence.partition_point(|it| seconds(it.at) <= t);
+        before.checked_sub(1).map_or(0.0, |it| 100.0 * result.convergence[it].share)
+    };
+    let over = |results: &[SeedResult]| fans(grid(end, POINTS), results, share);
+    let (curves, bands) =
+        overlaid(&over(simulated), &over(&pool.results), [simulated.len(), pool.results.len()]);
+    Chart {
+        title: "Nodes that see each other: simulated and measured".into(),
+        subtitle: facts.setting(simulated.len()),
+        x: Axis::to("time in seconds", end),
+        y: Axis::percent("pairs of live nodes that see each other alive"),
+        curves,
+        bands,
+        flags: flags::of(pool.scenario),
+        ..Chart::default()
+    }
+}
+
+fn overlaid(
+    simulated: &[(f64, Fan)],
+    measured: &[(f64, Fan)],
+    [seeds, runs]: [usize; 2],
+) -> (Vec<Curve>, Vec<Band>) {
+    let (mut curves, bands) = fan_curves(simulated, seeds, BLUE);
+    if let Some(curve) = curves.first_mut() {
+        curve.label = format!("simulator, {}", curve.label);
+    }
+    // One run has no percentiles.
+    curves.extend(measured_curves(measured, runs).into_iter().take(if runs == 1 { 1 } else { 3 }));
+    (curves, bands)
+}
+
 /// Whether an overlay has pictures of this name.
 fn is_ours(name: &str) -> bool {
     name.rsplit_once('.').is_some_and(|(stem, ending)| {
@@ -252,11 +308,8 @@ fn chart(facts: &Facts, pair: &Pair) -> Chart {
     let latest = sorted(latest);
     let end = round_up(1.1 * quantile(&latest, 980).unwrap_or(1.0));
     let over = |courses: &[Course]| fans(grid(end, POINTS), courses, Course::share);
-    let (mut curves, bands) = fan_curves(&over(&pair.simulated), pair.simulated.len(), BLUE);
-    if let Some(curve) = curves.first_mut() {
-        curve.label = format!("simulator, {}", curve.label);
-    }
-    curves.extend(measured_curves(&over(&pair.measured), pair.measured.len()));
+    let counts = [pair.simulated.len(), pair.measured.len()];
+    let (curves, bands) = overlaid(&over(&pair.simulated), &over(&pair.measured), counts);
     Chart {
         title: pair.title.into(),
         subtitle: facts.setting(pair.simulated.len()),

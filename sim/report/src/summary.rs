@@ -87,7 +87,8 @@ pub(super) fn text(
         bytes_estimated [if scenario.bytes_note().is_some()]: true,
         over_seeds: over_seeds(pool),
         model: model(&facts),
-        totals: total(results),
+        totals [if pool.real.is_none()]: total(results),
+        real [if pool.real.is_some()]: &pool.real,
         notes: &outcome.notes,
         runs: Vec::from_iter((0..results.len()).map(|index| run(pool, index))),
     };
@@ -128,7 +129,7 @@ fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
     let metrics = walk(&[CONVERGED_AT, BYTES, FALSE_FAILURES, RECOVERY, BY_HEALTHY, BY_DEGRADED]);
     object! {
         seed: result.seed,
-        trace_hash: format!("{:016x}", result.trace_hash),
+        trace_hash [if pool.real.is_none()]: format!("{:016x}", result.trace_hash),
         #[serde(flatten)]
         metrics: pool.values[index].select(&metrics),
         #[serde(flatten)]

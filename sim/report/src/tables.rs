@@ -31,7 +31,7 @@ pub(super) fn key_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts
     }
     declared_failed(page, pool);
     event_numbers(page, outcome, facts);
-    departure_numbers(page, outcome, facts);
+    departure_numbers(page, pool, facts);
     let mut layout = vec![BYTE_RATE, FALSE_FAILURES];
     // After a warm start, the cluster has converged from the first moment.
     layout.extend(is_cold(pool.scenario).then_some(CONVERGED_AT));
@@ -120,13 +120,14 @@ fn budget(page: &mut Page, facts: &Facts) {
     page.element("p", &text);
 }
 
-fn departure_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
+fn departure_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts) {
+    let outcome = &pool.outcome;
     if outcome.departures.is_empty() {
         return;
     }
     let mut rows: Vec<Vec<String>> = Vec::new();
     for it in outcome.departures.iter().take(ROWS_SHOWN) {
-        let suspected = if it.kind == "crash" {
+        let suspected = if it.kind == "crash" && pool.real.is_none() {
             figure(it.first_suspicion.median, 2, " s")
         } else {
             "–".to_owned()

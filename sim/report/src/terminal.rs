@@ -20,7 +20,7 @@ use uwasa_sim_engine::results::statistic::{Sample, Statistic};
 use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::format_duration;
 
-use super::{events, queries};
+use super::{events, queries, real};
 pub use verdict::Verdict;
 
 /// Most missed seeds that are named one by one.
@@ -58,13 +58,16 @@ pub fn of_run(summary: &Summary<'_>, sets: &[String], style: Style) -> Vec<Strin
         return lines;
     }
     for expect in &outcome.expects {
-        lines.extend(expectation(expect, outcome, sets));
+        lines.extend(expectation(expect, summary.root(), sets));
     }
     if outcome.expects.is_empty() {
         lines.push("  (the scenario has no expectations)".into());
     }
     lines.extend(invariants(summary.root(), sets, style));
-    lines.push(String::new());
+    match &summary.root().real {
+        Some(it) => lines.extend([real::problems(it), real::lines(it)].concat()),
+        None => lines.push(String::new()),
+    }
     lines.extend(key_figures(summary.root(), style));
     lines
 }
@@ -74,7 +77,7 @@ fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String], style: Style) -> Vec<S
     let PoolSummary { scenario, outcome, .. } = pool;
     let nodes = counted(scenario.members().len(), "node");
     let mut lines = vec![format!("datacenter {}, {nodes}", scenario.name)];
-    lines.extend(outcome.expects.iter().flat_map(|it| expectation(it, outcome, sets)));
+    lines.extend(outcome.expects.iter().flat_map(|it| expectation(it, pool, sets)));
     lines.extend(clients::by_zone(pool));
     lines.pop_if(|line| line.is_empty());
     lines.extend(clients::cluster(pool));
@@ -148,7 +151,7 @@ fn invariants(pool: &PoolSummary<'_>, sets: &[String], style: Style) -> Vec<Stri
             counted(outcome.seeds.len(), "seed")
         ));
         lines.push(format!("        seed {} at {at}: {}", first.seed, first.text));
-        lines.push(format!("        replay: {}", outcome.replay_command(first.seed, sets)));
+        lines.push(format!("        replay: {}", pool.replay_command(first.seed, sets)));
     }
     lines
 }
@@ -183,10 +186,14 @@ fn head(summary: &Summary<'_>, style: Style) -> Vec<String> {
         [only] => format!("seed {only}"),
         many => counted(many.len(), "seed"),
     };
+    let time = match &summary.root().real {
+        Some(real) => format!("on {}", real.programs.join(" and ")),
+        None => "of virtual time".to_owned(),
+    };
     vec![
         format!("{}: {}", outcome.scenario, outcome.title),
         format!(
-            "  {}, {} of virtual time, {seeds}{}",
+            "  {}, {} {time}, {seeds}{}",
             counted(summary.spec.members_len(), "node"),
             format_duration(scenario.duration),
             if style == Style::Brief {
@@ -199,7 +206,7 @@ fn head(summary: &Summary<'_>, style: Style) -> Vec<String> {
     ]
 }
 
-fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Vec<String> {
+fn expectation(expect: &ExpectOutcome, pool: &PoolSummary<'_>, sets: &[String]) -> Vec<String> {
     let word = if expect.met { "PASS" } else { "MISS" };
     let mut lines = vec![format!("  {word}  {}", expect.expected)];
     let allowed = match (expect.misses_allowed, expect.seeds_ppm) {
@@ -224,7 +231,7 @@ fn expectation(expect: &ExpectOutcome, outcome: &Outcome, sets: &[String]) -> Ve
     if !expect.reason.is_empty() {
         lines.push(format!("        reason: {}", one_line(&expect.reason)));
     }
-    lines.push(format!("        replay: {}", outcome.replay_command(first.seed, sets)));
+    lines.push(format!("        replay: {}", pool.replay_command(first.seed, sets)));
     lines
 }
 
@@ -237,7 +244,7 @@ fn key_figures(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
         lines.push(event(it) + over);
         lines.extend(coverage(pool, it.index).map(|text| row("", text + over)));
     }
-    lines.extend(outcome.departures.iter().take(ROWS_SHOWN).map(|it| departure(it) + over));
+    lines.extend(outcome.departures.iter().take(ROWS_SHOWN).map(|it| departure(it, pool) + over));
     let more = events.len().saturating_sub(ROWS_SHOWN)
         + outcome.departures.len().saturating_sub(ROWS_SHOWN);
     if more > 0 {
@@ -257,8 +264,10 @@ fn key_figures(pool: &PoolSummary<'_>, style: Style) -> Vec<String> {
     lines.extend(late_verdicts(pool));
     lines.extend(value(pool, BYTE_RATE, " sent", style).map(|it| row("bytes per node", it)));
     lines.extend(other_metrics(pool, style));
-    lines.extend(is_full.then(|| row("engine events", grouped(outcome.engine_events))));
-    lines.push(speed(outcome));
+    if pool.real.is_none() {
+        lines.extend(is_full.then(|| row("engine events", grouped(outcome.engine_events))));
+        lines.push(speed(outcome));
+    }
     lines.extend(notes(outcome));
     lines
 }
@@ -408,11 +417,12 @@ fn coverage(pool: &PoolSummary<'_>, index: usize) -> Option<String> {
     (reachable < live || delays.len() < live as usize).then_some(text)
 }
 
-fn departure(it: &DepartureFigures) -> String {
+fn departure(it: &DepartureFigures, pool: &PoolSummary<'_>) -> String {
     let [suspected, first, half, all] = [&it.first_suspicion, &it.first, &it.t50, &it.t100]
         .map(|it| it.median.map_or_else(|| "never".into(), |time| format!("after {time:.2} s")));
     let mut text = format!("first detected {first}, by half {half}, by all {all}");
-    if it.kind == "crash" {
+    // Real programs do not report their suspicions.
+    if it.kind == "crash" && pool.real.is_none() {
         text = format!("first suspected {suspected}, {text}");
     }
     row(&format!("{} {}", it.kind, it.node), text)

@@ -89,6 +89,12 @@ fn section(
     }
 }
 
+/// Whether agents take a setting of this name in `gossip`.
+#[must_use]
+pub fn gossip_takes(name: &str) -> bool {
+    known(name).is_ok()
+}
+
 /// The setting of this name, if agents take it here.
 fn known(name: &str) -> Result<&'static Setting, String> {
     if FIELDS.iter().any(|field| field.key == name) {

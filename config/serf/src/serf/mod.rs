@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 pub use decode::{decode, decode_without_values, invalid_durations};
 pub use fields::{changed, key, keys};
-pub use gossip::{Gossip, check, summary};
+pub use gossip::{Gossip, check, gossip_takes, summary};
 pub use limits::settle;
 pub use options::profile;
 pub use spelling::{RENAMED_FLAGS, misspelled_keys};

@@ -54,8 +54,10 @@ pub(super) fn write_rerun(
         it.history.as_ref().is_some_and(|it| it.omitted.is_empty())
             && servers.is_none_or(|it| it.omitted.is_empty())
     };
-    let Some(shown) =
-        summary.root().shown().filter(|_| !summary.datacenters.iter().all(is_complete))
+    let Some(shown) = summary
+        .root()
+        .shown()
+        .filter(|_| summary.root().real.is_none() && !summary.datacenters.iter().all(is_complete))
     else {
         return Ok(None);
     };

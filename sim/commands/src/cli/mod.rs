@@ -17,6 +17,7 @@ mod papers;
 mod picture_flags;
 pub mod play;
 mod progress;
+mod real;
 mod replay;
 mod run;
 mod shrink;
@@ -49,6 +50,8 @@ pub enum Exit {
     Input = 2,
     /// The machine would not: a report that could not be written, memory or threads missing.
     Failed = 3,
+    /// A real run says nothing, because the machine was too busy. Any other failure takes precedence.
+    Inconclusive = 4,
 }
 
 /// Deterministic cluster simulator: a scenario and a seed always give the same run.
@@ -65,6 +68,7 @@ Exit codes:
   1  an expectation was missed, an invariant violated, or a snapshot differs
   2  invalid input
   3  system error, such as a full disk or too few threads
+  4  the machine was too busy for a real run
 130  interrupted by Ctrl-C; finished results are kept";
 
 #[derive(Debug, Subcommand)]
@@ -143,6 +147,16 @@ impl Invocation {
     /// Runs the command. A program without servers must ask [`Self::needs_servers`] first.
     pub fn run(self, play: Option<play::Play>) -> ExitCode {
         let (program, mut console) = (self.program, Console::new());
+        if matches!(&self.verb, Verb::Run(args) if !args.real.is_empty()) {
+            match program.real.expect("the runner comes with the servers").isolate() {
+                Ok(None) => {}
+                Ok(Some(status)) => return ExitCode::from(status),
+                Err(error) => {
+                    console.error(error.to_string());
+                    return ExitCode::from(Exit::Failed as u8);
+                }
+            }
+        }
         let exit = match self.verb {
             Verb::Run(args) => run::run(&args, program, &mut console),
             Verb::Play(args) => play.expect("the page comes with the servers")(&args, &mut console),

@@ -11,10 +11,13 @@ use super::{Invocation, Sets, Verb};
 use crate::search::capsule::Capsule;
 
 impl Invocation {
-    /// Whether it would run servers, or read the configuration files of agents.
+    /// Whether it would run servers or real programs, or read the configuration files of agents.
     pub fn needs_servers(&self) -> bool {
         match &self.verb {
-            Verb::Run(args) => args.files.iter().any(|file| self.is_for_servers(file, &args.sets)),
+            Verb::Run(args) => {
+                !args.real.is_empty()
+                    || args.files.iter().any(|file| self.is_for_servers(file, &args.sets))
+            }
             Verb::Validate(args) => !args.sets.config.is_empty(),
             Verb::Replay(args) => self.is_for_servers(&args.file, &args.sets),
             Verb::Why(args) => self.is_for_servers(&args.source, &args.sets),

@@ -11,6 +11,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_sim_base::folder;
 use uwasa_sim_engine::results::{PoolSummary, Summary, history};
 use uwasa_sim_engine::run;
+use uwasa_sim_engine::run::real::RealScenario;
 use uwasa_sim_report as report;
 use uwasa_sim_report::junit::{Suite, Verdict};
 use uwasa_sim_report::terminal::Style;
@@ -19,6 +20,7 @@ use uwasa_sim_scenario::config_files::{Account, Configured};
 use uwasa_sim_scenario::{Spec, parse_seeds};
 
 use super::ci::{JunitFlag, Snapshot, SnapshotFlags};
+use super::real::{self, RealBatch};
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, capsules, config_flags, interrupt, load_all};
 use crate::program::Program;
@@ -41,12 +43,15 @@ Examples:
       JSON for scripts
   sim run cluster.toml --snapshot cluster.snap --junit junit.xml
       in CI: fails if a verdict or a headline figure changes; --bless accepts the change
+  sim run zone-cut --real /usr/bin/serf
+      once on real processes, beside the simulated seeds; report in reports/zone-cut-real/
 
 Exit codes:
   0  every expectation was met
   1  an expectation or invariant failed, and the output names the command that replays it; or the snapshot differs
   2  invalid input
   3  system error: a report could not be written, or memory or threads are lacking
+  4  with --real: the machine was too busy, so the run is inconclusive
 130  interrupted by Ctrl-C: the report covers the finished seeds";
 
 /// Arguments of `sim run`.
@@ -83,10 +88,30 @@ pub(super) struct RunArgs {
     /// Write no report, and no capsule of a violated invariant
     #[arg(long)]
     no_report: bool,
+    /// Run this serf or consul program on each host, in real time; needs Linux. Repeat it to mix programs. One seed runs
+    /// unless --seeds asks for more, and the report goes to DIR/<scenario>-real/
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["no_report", "history", "snapshot"])]
+    pub(super) real: Vec<PathBuf>,
     #[command(flatten)]
     snapshot: SnapshotFlags,
     #[command(flatten)]
     junit: JunitFlag,
+}
+
+impl RunArgs {
+    fn directory_of(&self, scenario: &str) -> PathBuf {
+        self.out.join(if self.real.is_empty() {
+            scenario.into()
+        } else {
+            format!("{scenario}-real")
+        })
+    }
+
+    fn seeds_of<'a>(&'a self, spec: &'a Spec) -> &'a [u64] {
+        let own = &spec.root().seeds[..];
+        let own = if self.real.is_empty() { own } else { &own[..1] };
+        self.seeds.as_ref().map_or(own, |seeds| &seeds.0)
+    }
 }
 
 /// Seeds from the command line. A type of its own, because clap reads a `Vec` as a repeated flag.
@@ -108,6 +133,7 @@ struct Collected {
     snapshots: Vec<String>,
     verdict: terminal::Verdict,
     snapshot_differs: bool,
+    is_inconclusive: bool,
 }
 
 pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> Exit {
@@ -125,6 +151,10 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
         ));
         return Exit::Input;
     }
+    let runner = program.real.filter(|_| !args.real.is_empty());
+    let real =
+        runner.map_or(Some(Vec::new()), |it| real::prepare(it, &scenarios, &args.real, console));
+    let Some(real) = real else { return Exit::Input };
     if !args.no_report && !can_write(&scenarios, args, console) {
         return Exit::Failed;
     }
@@ -139,7 +169,8 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
         if index > 0 && !args.json && !args.quiet {
             console.line("");
         }
-        exit = exit.max(run_one(configured, args, &stop, &mut all, program, console));
+        let one = (configured, real.get(index).map(|it| &**it));
+        exit = exit.max(run_one(one, args, &stop, &mut all, program, console));
     }
     let mut document = json!({ "schema": 1, "runs": all.documents });
     if stop.load(Ordering::Relaxed) {
@@ -164,7 +195,7 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
         console.line("");
         console.prose(all.verdict.line(is_complete, all.snapshot_differs));
     }
-    exit
+    if exit == Exit::Met && all.is_inconclusive { Exit::Inconclusive } else { exit }
 }
 
 /// Compares with the snapshot or rewrites it, and says so in each output.
@@ -198,7 +229,7 @@ fn compare(
 fn can_write(scenarios: &[Configured], args: &RunArgs, console: &mut Console) -> bool {
     let mut all = true;
     for scenario in scenarios.iter().map(|it| it.spec.root()) {
-        let out = args.out.join(&scenario.name);
+        let out = args.directory_of(&scenario.name);
         if let Err(error) = folder::check(&out) {
             all = false;
             console.error(format!(
@@ -212,7 +243,7 @@ fn can_write(scenarios: &[Configured], args: &RunArgs, console: &mut Console) ->
 }
 
 fn run_one(
-    configured: &Configured,
+    (configured, real): (&Configured, Option<&dyn RealScenario>),
     args: &RunArgs,
     stop: &Arc<AtomicBool>,
     all: &mut Collected,
@@ -221,8 +252,8 @@ fn run_one(
 ) -> Exit {
     let Configured { spec, sets, account, .. } = configured;
     let scenario = spec.root();
-    let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
-    let summary = match simulate(spec, seeds, args, stop, program, console) {
+    let seeds = args.seeds_of(spec);
+    let summary = match simulate(spec, real, args, stop, program, console) {
         Ok(summary) if summary.root().results.is_empty() => return Exit::Met,
         Ok(summary) => summary,
         Err(exit) => {
@@ -236,12 +267,15 @@ fn run_one(
     all.verdict.add(&summary);
     all.suites.push(Suite::of_run(&summary, sets));
     all.snapshots.extend((unfinished == 0).then(|| snapshot::text(&summary)));
-    let mut exit = if met { Exit::Met } else { Exit::Missed };
+    all.is_inconclusive |= summary.root().is_inconclusive();
+    let mut exit = if met || summary.root().is_inconclusive() { Exit::Met } else { Exit::Missed };
     let (mut files, mut capsules) = (Vec::new(), Vec::new());
     if !args.no_report {
-        let out = args.out.join(&scenario.name);
+        let out = args.directory_of(&scenario.name);
         let saved = save(configured, &summary, &out);
-        let kept = capsules::write(configured, &summary.root().outcome, program, &out);
+        // No capsule can replay a real run.
+        let write = || capsules::write(configured, &summary.root().outcome, program, &out);
+        let kept = if real.is_some() { Ok(Vec::new()) } else { write() };
         [files, capsules] = [saved, kept].map(|written| {
             written.unwrap_or_else(|error| {
                 console.error(format!("{}: {error}", scenario.file.display()));
@@ -266,7 +300,7 @@ fn run_one(
         });
         let complain = |error| console.error(format!("cannot encode the results as JSON: {error}"));
         all.documents.extend(run.map_err(complain));
-    } else if !args.quiet || !met {
+    } else if !args.quiet || !met || summary.root().is_inconclusive() {
         terminal::of_run(&summary, sets, style(args))
             .into_iter()
             .chain(config_flags::lines(account.as_ref()))
@@ -289,7 +323,7 @@ fn style(args: &RunArgs) -> Style {
 /// Runs the seeds, and what only the report needs: Serf's rules, and the history of the seed that the verdict is about.
 fn simulate<'s>(
     spec: &'s Spec,
-    seeds: &[u64],
+    real: Option<&dyn RealScenario>,
     args: &RunArgs,
     stop: &Arc<AtomicBool>,
     program: &Program,
@@ -303,6 +337,13 @@ fn simulate<'s>(
         quiet: args.quiet || args.json,
         stop,
     };
+    let seeds = args.seeds_of(spec);
+    if let Some(scenario) = real {
+        let (out, batch) =
+            (&args.directory_of(&spec.root().name), Batch { history: None, ..batch });
+        return RealBatch { scenario, programs: &args.real, out, batch }
+            .summary(spec, seeds, console);
+    }
     let mut summary = batch.summary(spec, seeds, console)?;
     if args.no_report || summary.root().results.len() < seeds.len() {
         return Ok(summary);
@@ -327,8 +368,11 @@ fn document(summary: &Summary<'_>, sets: &[String]) -> serde_json::Result<Value>
         }
         run["trace_hashes"] =
             pool.results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect();
-        run["replay"] = json!(missed.map(|seed| pool.outcome.replay_command(seed, sets)));
+        run["replay"] = json!(missed.map(|seed| pool.replay_command(seed, sets)));
         run["report"] = json!([]);
+        if let Some(real) = &pool.real {
+            (run["real"], run["trace_hashes"]) = (to_value(real)?, json!([]));
+        }
         Ok(run)
     };
     let Summary { datacenters, wan, routes, .. } = summary;

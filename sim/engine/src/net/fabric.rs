@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use uwasa_core::internal::wire_len;
-use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario};
 
 use super::event::EngineEvent;
 use super::hazards::{Damage, Old, Senders};
@@ -70,6 +70,29 @@ impl Fabric {
     #[must_use]
     pub fn presence(&self, node: NodeIndex) -> Presence {
         self.presence[node as usize]
+    }
+
+    /// Applies fault number `key`, if it is one of the network. `members` is the size of a ring.
+    pub fn impair(&mut self, key: u32, kind: &FaultKind, members: u32) {
+        if let FaultKind::Partition { groups, one_way } = kind {
+            self.topology.partition(key, groups, *one_way);
+        } else if let FaultKind::Ring { reach } = kind {
+            self.topology.ring(key, members, *reach);
+        } else if let FaultKind::Cut { from, to, transport } = kind {
+            self.topology.cut(key, [from.as_deref(), to.as_deref()], *transport);
+        } else if let FaultKind::Degrade(degradation) = kind {
+            self.topology.degrade(key, degradation);
+        }
+    }
+
+    /// Ends that fault of the network.
+    pub fn repair(&mut self, key: u32, kind: &FaultKind) {
+        if matches!(kind, FaultKind::Degrade(_)) {
+            self.topology.restore(key);
+            self.hazards.forget(key);
+        } else {
+            self.topology.heal(key);
+        }
     }
 
     /// The machine of `from` is switched off: what waits for its line is lost.

@@ -10,9 +10,10 @@ use std::collections::BTreeSet;
 use uwasa_core::collections::Order as _;
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool};
-use uwasa_core::trace::MemberState;
+use uwasa_core::trace::{MemberState, MemberStatus};
 
 use crate::check::oracle::{Asked, Gone, NodeSet, Oracle, Reach, Sent};
+use crate::results::member_lists::MemberLists;
 use crate::results::metrics::Verdict;
 use crate::results::outcome::state_word;
 use uwasa_sim_base::{PPM, nanos_text, quota};
@@ -43,9 +44,35 @@ impl Evidence<'_> {
         let live = self.oracle.matrix().live();
         (0..self.scenario.members_len()).filter(|&node| live.contains(node))
     }
+}
 
-    fn state(&self, observer: NodeIndex, subject: NodeIndex) -> Option<MemberState> {
-        self.nodes[observer as usize].as_ref()?.member_state(NodeId(subject))
+/// What each host knows: from its node in a simulation, and from its member events in a real run.
+#[derive(Clone, Copy)]
+enum Views<'a> {
+    Nodes(&'a [Option<Node>]),
+    Lists(&'a MemberLists),
+}
+
+impl Views<'_> {
+    fn is_running(self, host: NodeIndex) -> bool {
+        match self {
+            Self::Nodes(nodes) => nodes[host as usize].is_some(),
+            Self::Lists(lists) => lists.is_running(host),
+        }
+    }
+
+    fn state(self, observer: NodeIndex, subject: NodeIndex) -> Option<MemberState> {
+        match self {
+            Self::Nodes(nodes) => nodes[observer as usize].as_ref()?.member_state(NodeId(subject)),
+            Self::Lists(lists) => lists.state(observer, subject),
+        }
+    }
+
+    fn status(self, observer: NodeIndex, subject: NodeIndex) -> Option<MemberStatus> {
+        match self {
+            Self::Nodes(nodes) => nodes[observer as usize].as_ref()?.member_status(NodeId(subject)),
+            Self::Lists(lists) => lists.status(observer, subject),
+        }
     }
 }
 
@@ -70,6 +97,8 @@ pub struct Checks {
     missed: Vec<Missed>,
     /// The expectations that count only the nodes which the sender could reach.
     of_reachable: Vec<usize>,
+    /// In a real run, these stand in for the nodes.
+    pub(crate) lists: Option<MemberLists>,
 }
 
 /// An event or departure that missed its expectation. The verdict still says when it reached the required share.
@@ -93,6 +122,7 @@ impl Checks {
             met: vec![0; scenario.expects.len()],
             missed: Vec::new(),
             of_reachable: Vec::new(),
+            lists: None,
         };
         for (expect, spec) in scenario.expects.iter().enumerate() {
             let at = match spec.kind {
@@ -183,7 +213,8 @@ impl Checks {
         while let Some(due) = self.dues.first().copied().filter(|due| due.at <= until) {
             self.dues.remove(&due);
             let of_reachable = self.of_reachable.contains(&due.expect);
-            let verdict = judge(due, of_reachable, evidence);
+            let views = self.lists.as_ref().map_or(Views::Nodes(evidence.nodes), Views::Lists);
+            let verdict = judge(due, of_reachable, evidence, views);
             self.met[due.expect] += u32::from(verdict.held);
             match reaches_of(due.expect, due.item, evidence).first() {
                 Some((reach, _)) if !verdict.held => {
@@ -322,7 +353,7 @@ fn other_share(reach: &Reach, of_reachable: bool) -> String {
     format!(" ({} of {} {which} nodes)", other.steady_heard(), other.steady().len())
 }
 
-fn judge(due: Due, of_reachable: bool, evidence: Evidence<'_>) -> Verdict {
+fn judge(due: Due, of_reachable: bool, evidence: Evidence<'_>, views: Views<'_>) -> Verdict {
     match &evidence.scenario.expects[due.expect].kind {
         &ExpectKind::EventCoverage { coverage_ppm, within, .. } => judge_coverage(
             &evidence.oracle.events.sent()[due.item],
@@ -336,7 +367,7 @@ fn judge(due: Due, of_reachable: bool, evidence: Evidence<'_>) -> Verdict {
         ExpectKind::NoFalseFailures => judge_false_failures(evidence),
         &ExpectKind::ConvergedBy { by } => judge_convergence(by, evidence),
         &ExpectKind::StateAt { observer, subject, state, at } => {
-            judge_state(at, observer, subject, state, evidence)
+            judge_state(at, observer, subject, state, evidence, views)
         }
         &ExpectKind::JoinedThenFailed { observer, subject, by } => {
             judge_accident(observer, subject, by, evidence)
@@ -356,12 +387,12 @@ fn judge(due: Due, of_reachable: bool, evidence: Evidence<'_>) -> Verdict {
         }
         ExpectKind::Tags { nodes, tags, by } => serf::judge_tags(nodes, tags, *by, evidence),
         &ExpectKind::Status { subject, status, by } => {
-            serf::judge_status(subject, status, by, evidence)
+            serf::judge_status(subject, status, by, evidence, views)
         }
         &ExpectKind::ShutDown { node, by } => serf::judge_shut_down(node, by, evidence),
         ExpectKind::ToldOnce { event, nodes } => serf::judge_told_once(event, nodes, evidence),
         &ExpectKind::Queues { most, by } => serf::judge_queues(most, by, evidence),
-        ExpectKind::Up { nodes } => serf::judge_up(nodes, evidence),
+        ExpectKind::Up { nodes } => serf::judge_up(nodes, evidence, views),
     }
 }
 
@@ -441,13 +472,14 @@ fn judge_state(
     subject: NodeIndex,
     wanted: Option<MemberState>,
     evidence: Evidence<'_>,
+    views: Views<'_>,
 ) -> Verdict {
     let observers: Vec<_> = match observer {
         Some(observer) => vec![observer],
         None => evidence.live().filter(|&node| node != subject).collect(),
     };
-    let running = |observer: &&NodeIndex| evidence.nodes[**observer as usize].is_some();
-    let agree = |observer: &&NodeIndex| evidence.state(**observer, subject) == wanted;
+    let running = |observer: &&NodeIndex| views.is_running(**observer);
+    let agree = |observer: &&NodeIndex| views.state(**observer, subject) == wanted;
     let agreeing = observers.iter().filter(running).filter(agree).count();
     let word = state_word(wanted);
     let subject_name = evidence.name(subject);
@@ -458,9 +490,10 @@ fn judge_state(
     );
     let odd = observers.iter().find(|observer| !(running(observer) && agree(observer)));
     if let Some(&odd) = odd {
-        let seen = match &evidence.nodes[odd as usize] {
-            Some(_) => state_word(evidence.state(odd, subject)),
-            None => "nothing: it is not running",
+        let seen = if views.is_running(odd) {
+            state_word(views.state(odd, subject))
+        } else {
+            "nothing: it is not running"
         };
         measured += &format!("; {} sees {seen}", evidence.name(odd));
     }

@@ -16,8 +16,10 @@ pub(crate) struct MassFailures {
 impl MassFailures {
     pub(crate) fn observe(&mut self, node: NodeIndex, trace: &Trace, world: WorldView<'_>) {
         if matches!(trace, Trace::Edge { to: Some(MemberState::Dead), .. })
-            && world.nodes[node as usize]
-                .as_ref()
+            && world
+                .nodes
+                .get(node as usize)
+                .and_then(Option::as_ref)
                 .is_some_and(|it| it.mass_failure(world.pool).is_some())
         {
             self.nodes.insert(node);

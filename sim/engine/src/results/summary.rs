@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_sim_base::{seconds, sorted};
+use uwasa_sim_base::{seconds, shell_word, sorted};
 use uwasa_sim_scenario::{Datacenter, Objective, Spec};
 
 use super::history::Document;
@@ -13,6 +13,7 @@ use super::outcome::{
     InvariantOutcome, Outcome, Quantiles, RouteFigures, SizeFigures, Timing, WriteFigures,
     size_in_words,
 };
+use super::real::RealRuns;
 use super::{PoolRun, Run};
 use crate::check::{Excuse, Excuses};
 
@@ -45,6 +46,8 @@ pub struct PoolSummary<'a> {
     pub writes: Option<WriteFigures>,
     /// The history of one seed.
     pub history: Option<Document>,
+    /// `None`: the seeds were simulated.
+    pub real: Option<RealRuns>,
 }
 
 impl<'a> Summary<'a> {
@@ -132,7 +135,16 @@ impl<'a> PoolSummary<'a> {
             cluster_size,
             writes,
             history,
+            real: None,
         }
+    }
+
+    /// The command that runs one seed again.
+    pub fn replay_command(&self, seed: u64, sets: &[String]) -> String {
+        let Some(real) = &self.real else { return self.outcome.replay_command(seed, sets) };
+        let file = shell_word(&self.outcome.file.display().to_string()).to_string();
+        let sets = String::from_iter(sets.iter().map(|it| format!(" --set {}", shell_word(it))));
+        format!("sim run {file} --seeds {seed}..{seed}{sets}{}", real.flags)
     }
 
     /// A metric over all seeds; `None`: it does not apply.

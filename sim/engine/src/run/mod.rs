@@ -1,8 +1,10 @@
 //! Connects the engine to its listeners, and runs seeds in parallel.
 
+pub mod judge;
 pub mod memory;
 pub mod monitor;
 pub mod plugin;
+pub mod real;
 pub mod runner;
 mod seed;
 

@@ -14,6 +14,7 @@ use crate::results::availability::Availability;
 use crate::results::expect::{Checks, Evidence, judge_servers};
 use crate::results::history::History;
 use crate::results::mass_failures::MassFailures;
+use crate::results::member_lists::MemberLists;
 use crate::results::metrics::SeedResult;
 use crate::results::traffic::Traffic;
 use crate::results::{PoolRun, figure_bounds, notes};
@@ -49,10 +50,6 @@ pub fn start<'a>(
     let guest = options.plugin.and_then(|it| it.guest(&setup));
     let monitor = PoolMonitor {
         rare: datacenter.servers().map(|_| RareStates::default()),
-        oracle: Oracle::of(datacenter, &mut setup.sample_rng()),
-        expectations: Checks::of(datacenter),
-        availability: datacenter.servers().map(|plan| Availability::new(datacenter, plan)),
-        mass_failures: MassFailures::default(),
         traffic: Traffic::of(datacenter),
         invariants: (!options.unchecked && guest.is_none()).then(|| {
             let wanted = |name: &str| datacenter.checks(name);
@@ -65,6 +62,7 @@ pub fn start<'a>(
         history: options.history.map(|limit| {
             options.about.into_iter().fold(History::of(datacenter, limit), History::only_about)
         }),
+        ..PoolMonitor::plain(datacenter, &setup)
     };
     let application = options.plugin.and_then(|it| it.application(&setup));
     let arrivals = setup.arrivals.clone();
@@ -96,8 +94,18 @@ fn guest_verdicts(guest: &dyn Guest) -> Vec<Invariant> {
 pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
     let (member_events, of_guest) =
         (world.member_events, world.guest.as_ref().map(|it| guest_verdicts(&**it)));
-    let FinalState { monitor, scenario, nodes, pool, fabric, mut notes, trace_hash } =
-        world.finish();
+    conclude(world.finish(), datacenter, seed, member_events, of_guest)
+}
+
+/// Collects the results. `own_verdicts` replace those of the monitor's checkers.
+pub(super) fn conclude(
+    state: FinalState<'_>,
+    datacenter: &Datacenter,
+    seed: u64,
+    member_events: u64,
+    own_verdicts: Option<Vec<Invariant>>,
+) -> PoolRun {
+    let FinalState { monitor, scenario, nodes, pool, fabric, mut notes, trace_hash } = state;
     let PoolMonitor {
         rare,
         mut oracle,
@@ -145,7 +153,7 @@ pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
         coordinates: oracle.coordinates.finish(),
         bytes_per_node: oracle.bytes.finish(now),
         verdicts,
-        invariants: of_guest.unwrap_or(invariants),
+        invariants: own_verdicts.unwrap_or(invariants),
         notes,
         totals: fabric.totals,
     };
@@ -168,6 +176,34 @@ const fn evidence<'a>(oracle: &'a Oracle, world: WorldView<'a>) -> Evidence<'a> 
 }
 
 impl PoolMonitor {
+    /// One that only measures, and judges the expectations.
+    fn plain(datacenter: &Datacenter, setup: &Setup<'_>) -> Self {
+        Self {
+            oracle: Oracle::of(datacenter, &mut setup.sample_rng()),
+            expectations: Checks::of(datacenter),
+            availability: datacenter.servers().map(|plan| Availability::new(datacenter, plan)),
+            mass_failures: MassFailures::default(),
+            traffic: None,
+            invariants: None,
+            history: None,
+            rare: None,
+        }
+    }
+
+    pub(super) fn of_real_run(
+        datacenter: &Datacenter,
+        setup: &Setup<'_>,
+        lists: MemberLists,
+    ) -> Self {
+        let mut this = Self::plain(datacenter, setup);
+        this.expectations.lists = Some(lists);
+        this
+    }
+
+    pub(super) fn member_lists(&mut self) -> &mut MemberLists {
+        self.expectations.lists.as_mut().expect("it is the monitor of a real run")
+    }
+
     fn next_sample(&self) -> Nanos {
         self.oracle.next_sample().min(self.expectations.next())
     }

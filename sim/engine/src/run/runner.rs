@@ -33,6 +33,12 @@ impl Progress {
         self.stop.load(Ordering::Relaxed)
     }
 
+    /// Counts time and seeds that did not run here.
+    pub fn add(&self, time: Nanos, seeds: usize) {
+        self.virtual_nanos.fetch_add(time, Ordering::Relaxed);
+        self.seeds_done.fetch_add(seeds, Ordering::Relaxed);
+    }
+
     /// Seeds that are finished.
     #[must_use]
     pub fn seeds_done(&self) -> usize {

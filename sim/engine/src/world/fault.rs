@@ -49,9 +49,12 @@ impl<'a> World<'a> {
                 nodes.iter().for_each(|&node| self.restart(node, *snapshot));
             }
             FaultKind::Pause { .. } | FaultKind::Block { .. } => self.begin_phase(index, true),
-            FaultKind::Partition { groups, one_way } => {
+            FaultKind::Partition { .. }
+            | FaultKind::Ring { .. }
+            | FaultKind::Cut { .. }
+            | FaultKind::Degrade(_) => {
                 self.emit_truth(GroundTruth::Rewired);
-                self.fabric.topology.partition(index, groups, *one_way);
+                self.fabric.impair(index, kind, self.scenario.members_len());
             }
             FaultKind::Slow { nodes, per_input } => {
                 nodes.iter().for_each(|&node| self.slow_down(node, index, *per_input));
@@ -76,19 +79,6 @@ impl<'a> World<'a> {
                     self.restart(node, *snapshot);
                 }
             }
-            FaultKind::Ring { reach } => {
-                self.emit_truth(GroundTruth::Rewired);
-                self.fabric.topology.ring(index, self.scenario.members_len(), *reach);
-            }
-            FaultKind::Cut { from, to, transport } => {
-                self.emit_truth(GroundTruth::Rewired);
-                let ends = [from.as_deref(), to.as_deref()];
-                self.fabric.topology.cut(index, ends, *transport);
-            }
-            FaultKind::Degrade(degradation) => {
-                self.emit_truth(GroundTruth::Rewired);
-                self.fabric.topology.degrade(index, degradation);
-            }
         }
     }
 
@@ -107,14 +97,12 @@ impl<'a> World<'a> {
 
     fn revert(&mut self, index: u32, kind: &FaultKind) {
         match kind {
-            FaultKind::Partition { .. } | FaultKind::Ring { .. } | FaultKind::Cut { .. } => {
+            FaultKind::Partition { .. }
+            | FaultKind::Ring { .. }
+            | FaultKind::Cut { .. }
+            | FaultKind::Degrade(_) => {
                 self.emit_truth(GroundTruth::Rewired);
-                self.fabric.topology.heal(index);
-            }
-            FaultKind::Degrade(_) => {
-                self.emit_truth(GroundTruth::Rewired);
-                self.fabric.topology.restore(index);
-                self.fabric.hazards.forget(index);
+                self.fabric.repair(index, kind);
             }
             FaultKind::Pause { nodes, .. } => nodes.iter().for_each(|&node| self.resume(node)),
             FaultKind::Block { nodes, .. } => nodes.iter().for_each(|&node| self.unblock(node)),

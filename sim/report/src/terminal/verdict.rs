@@ -15,10 +15,19 @@ pub struct Verdict {
     undecided: usize,
     lost_events: usize,
     held_back: usize,
+    /// Real agents that have exited by themselves.
+    exits: usize,
+    /// Scenarios whose real runs say nothing, because the machine was too busy.
+    inconclusive: usize,
 }
 
 impl Verdict {
     pub fn add(&mut self, summary: &Summary<'_>) {
+        if summary.root().is_inconclusive() {
+            self.inconclusive += 1;
+            return;
+        }
+        self.exits += summary.root().real.iter().flat_map(|it| it.exits()).count();
         for pool in &summary.datacenters {
             self.expectations += pool.outcome.expects.len();
             self.missed += pool.outcome.expects.iter().filter(|it| !it.met).count();
@@ -36,9 +45,12 @@ impl Verdict {
 
     /// `is_complete`: every seed has run, and every file is written.
     pub fn line(&self, is_complete: bool, snapshot_differs: bool) -> String {
-        let has_failed = self.missed + self.violated > 0 || snapshot_differs;
+        let has_failed = self.missed + self.violated + self.exits > 0 || snapshot_differs;
         if !is_complete && !has_failed {
             return "verdict: NONE, because the command did not finish".into();
+        }
+        if self.inconclusive > 0 && !has_failed {
+            return "verdict: INCONCLUSIVE, because the machine was too busy".into();
         }
         let all = counted(self.expectations, "expectation");
         let mut parts = vec![
@@ -61,6 +73,7 @@ impl Verdict {
             (self.held_back > 0)
                 .then(|| format!("{} held back by a cut", counted(self.held_back, "event"))),
         );
+        parts.extend((self.exits > 0).then(|| counted(self.exits, "unexpected exit")));
         parts.extend(snapshot_differs.then(|| "the snapshot differs".into()));
         format!("verdict: {} ({})", if has_failed { "FAIL" } else { "PASS" }, parts.join(", "))
     }

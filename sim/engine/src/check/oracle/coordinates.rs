@@ -103,7 +103,7 @@ impl Coordinates {
 
     fn sample(&mut self, at: Nanos, live: &NodeSet, nodes: &[Option<Node>], topology: &Topology) {
         let coordinate = |observer: NodeIndex, subject: NodeIndex| {
-            nodes[observer as usize].as_ref()?.coordinate(NodeId(subject))
+            nodes.get(observer as usize)?.as_ref()?.coordinate(NodeId(subject))
         };
         let mut taken = Taken { at, own: Vec::new(), cached: Vec::new() };
         for &(a, b) in &self.pairs {

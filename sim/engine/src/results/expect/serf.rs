@@ -9,7 +9,7 @@ use uwasa_core::wire;
 use uwasa_sim_base::percent;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use super::{Evidence, nanos_text, needed};
+use super::{Evidence, Views, nanos_text, needed};
 use crate::check::oracle::{Asked, Reach};
 use crate::results::metrics::Verdict;
 use crate::results::outcome::status_word;
@@ -130,11 +130,11 @@ pub(super) fn judge_status(
     wanted: Option<MemberStatus>,
     by: Nanos,
     evidence: Evidence<'_>,
+    views: Views<'_>,
 ) -> Verdict {
     let what = format!("keep {} as {}", evidence.name(subject), status_word(wanted));
     every_live_node(by, evidence, &what, |observer| {
-        let node = evidence.nodes[observer as usize].as_ref();
-        let status = node.and_then(|node| node.member_status(NodeId(subject)));
+        let status = views.status(observer, subject);
         (observer != subject && status != wanted).then(|| status_word(status).into())
     })
 }
@@ -206,8 +206,8 @@ pub(super) fn judge_shut_down(node: NodeIndex, by: Nanos, evidence: Evidence<'_>
     }
 }
 
-pub(super) fn judge_up(nodes: &[NodeIndex], evidence: Evidence<'_>) -> Verdict {
-    let runs = |node: &&NodeIndex| evidence.nodes[**node as usize].is_some();
+pub(super) fn judge_up(nodes: &[NodeIndex], evidence: Evidence<'_>, views: Views<'_>) -> Verdict {
+    let runs = |node: &&NodeIndex| views.is_running(**node);
     let up = nodes.iter().filter(runs).count();
     let mut measured = format!("{up} of {} processes are running at the end", nodes.len());
     if let Some(&down) = nodes.iter().find(|node| !runs(node)) {

@@ -1,0 +1,82 @@
+//! Runs a scenario on real programs: `sim run --real`. docs/sim/real.md is its manual.
+//!
+//! Each host is a process in a network namespace, and the `router` applies the scenario's network to their packets. The `conductor`
+//! makes the faults and the work in real time. All that happens goes into the `journal`, which `verdict` reads to the simulator's
+//! own oracle and checkers when the run is over.
+
+mod cluster;
+mod conductor;
+mod consul;
+mod error;
+mod journal;
+mod lifecycle;
+mod plan;
+mod process;
+mod program;
+mod router;
+mod serf;
+mod settings;
+mod support;
+mod verdict;
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::real::Conditions;
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::real::{RealRunner, RealScenario};
+use uwasa_sim_engine::run::runner::Progress;
+use uwasa_sim_scenario::Spec;
+
+use plan::Plan;
+use program::Program;
+
+/// The runner of real programs. The plugin has the checkers of servers.
+#[derive(Debug)]
+pub struct Runner(pub &'static dyn Plugin);
+
+impl RealRunner for Runner {
+    fn isolate(&self) -> Result<Option<u8>, Box<dyn Error>> {
+        Ok(uwasa_platform_sandbox::isolate()?)
+    }
+
+    fn prepare(
+        &self,
+        spec: &Spec,
+        programs: &[PathBuf],
+    ) -> Result<Box<dyn RealScenario>, Box<dyn Error>> {
+        let programs = programs.iter().map(|it| Program::identify(it)).collect::<Result<_, _>>()?;
+        Ok(Box::new(Prepared { plan: Rc::new(Plan::new(spec, programs)?), plugin: self.0 }))
+    }
+}
+
+struct Prepared {
+    plan: Rc<Plan>,
+    plugin: &'static dyn Plugin,
+}
+
+impl RealScenario for Prepared {
+    fn programs(&self) -> Vec<String> {
+        self.plan.programs.iter().map(|it| format!("{} ({})", it.name, it.version)).collect()
+    }
+
+    fn notes(&self) -> Vec<String> {
+        self.plan.notes.clone()
+    }
+
+    fn simulated(&self) -> Spec {
+        self.plan.simulated()
+    }
+
+    fn run(
+        &self,
+        seed: u64,
+        directory: &Path,
+        progress: &Progress,
+    ) -> Result<Option<(PoolRun, Conditions)>, Box<dyn Error>> {
+        let record = conductor::run(&self.plan, seed, directory, progress)?;
+        Ok(record.map(|record| verdict::judge(&self.plan.scenario, seed, record, self.plugin)))
+    }
+}

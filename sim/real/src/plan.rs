@@ -1,0 +1,116 @@
+//! A scenario that the given programs can follow.
+
+use serde_json::Value;
+use uwasa_core::config::{Config, StateRules};
+use uwasa_sim_scenario::{Datacenter, NodeIndex, Spec};
+
+use crate::error::Error;
+use crate::program::Program;
+use crate::{settings, support};
+
+pub(crate) struct Plan {
+    pub(crate) scenario: Datacenter,
+    pub(crate) programs: Vec<Program>,
+    /// For each host, the part of its configuration file that is the same at every start.
+    pub(crate) settings: Vec<Value>,
+    pub(crate) notes: Vec<String>,
+}
+
+impl Plan {
+    pub(crate) fn new(spec: &Spec, programs: Vec<Program>) -> Result<Self, Error> {
+        let scenario = spec.root().clone();
+        let support::Review { mut problems, mut notes, preset } = support::review(spec, &programs);
+        let of_host =
+            |(host, program)| settings::of_host(&scenario, host, program, &preset, &mut problems);
+        let hosts = (0..scenario.members_len()).zip(programs.iter().cycle());
+        let settings = hosts.map(of_host).collect();
+        if !problems.is_empty() {
+            let lines = problems.iter().map(|it| format!("{}: {it}", scenario.file.display()));
+            return Err(Error::Unsupported(lines.collect()));
+        }
+        let foreign = programs.iter().filter(|it| !it.is_uwasa).count();
+        if foreign == programs.len() {
+            notes.push(
+                "the simulated seeds gossip by Serf's rules, because the program is not Uwasa's."
+                    .into(),
+            );
+        } else if foreign > 0 {
+            notes.push("the simulated seeds have the scenario's rules on all hosts, although the real programs differ.".into());
+        }
+        Ok(Self { scenario, programs, settings, notes })
+    }
+
+    /// The hosts take the programs in turn.
+    pub(crate) fn program(&self, host: NodeIndex) -> &Program {
+        &self.programs[host as usize % self.programs.len()]
+    }
+
+    pub(crate) fn simulated(&self) -> Spec {
+        let mut copy = self.scenario.clone();
+        if self.programs.iter().all(|it| !it.is_uwasa) {
+            copy.scenario.config =
+                Config::clone(&copy.config).with_rules(StateRules::serf()).into();
+        }
+        copy.into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const OURS: &str = "Serf v0.10.2\nUwasa v0.1.6 (commit unknown)\n";
+    const GO: &str = "0.8.2-dev\nAgent Protocol: 5\n";
+    const CONSUL: &str = "Consul v1.8.7\n";
+
+    fn plan(text: &str, version: &str) -> Result<Plan, String> {
+        let spec = Spec::of(&format!("title = 't'\nnodes = 4\nduration = '60s'\n{text}"));
+        let program = Program::described("p".into(), "p".into(), version);
+        Plan::new(&spec, vec![program]).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn what_cannot_be_made_is_refused_by_its_name() {
+        for (text, version, named) in [
+            (
+                "fault = [{ at = '1s', clock = { nodes = ['host1'], jump = '9s' } }]",
+                OURS,
+                "fault[0].clock:",
+            ),
+            ("config.coordinates = false", OURS, "config.coordinates:"),
+            ("config.probe_interval = '2s'", GO, "config.probe_interval:"),
+            ("config.eager_gossip = false", GO, "config.eager_gossip:"),
+            ("expect = [{ queues = { most = 1, by = '9s' } }]", OURS, "`queues`"),
+            (
+                "servers = 3\nfault = [{ at = '1s', hang_disk = 'host1' }]",
+                CONSUL,
+                "fault[0].hang_disk:",
+            ),
+            ("servers = { count = 3, election = '700ms' }", CONSUL, "servers.election:"),
+            ("servers = 3", OURS, "has servers"),
+            ("", CONSUL, "has no servers"),
+        ] {
+            let error = plan(text, version).err().unwrap_or_default();
+            assert!(error.contains(named), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn settings_become_the_keys_of_the_agent() {
+        let text = "config = { preset = 'wan', tombstone_timeout = '9s', lifeguard.buddy = false }";
+        let settings = &plan(text, OURS).expect("a plan").settings[1];
+        let keys = ["node_name", "profile", "tombstone_timeout", "gossip"].map(|it| &settings[it]);
+        assert_eq!(json!(keys), json!(["host2", "wan", "9s", {"lifeguard": {"buddy": false}}]));
+        let settings = &plan("config.rules = 'serf'", OURS).expect("a plan").settings[0];
+        assert_eq!(settings["gossip"]["eager_gossip"], false);
+    }
+
+    #[test]
+    fn another_program_is_compared_with_the_rules_of_serf_and_hardware_gives_a_note() {
+        let plan = plan("servers = { count = 3, sync = '9ms' }", CONSUL).expect("a plan");
+        assert_eq!(*plan.simulated().root().config.rules(), StateRules::serf());
+        assert!(plan.notes[0].starts_with("servers.sync "), "{:?}", plan.notes);
+    }
+}
