@@ -165,6 +165,12 @@ impl Cluster {
         let _never_closed = state.wait_for(|it| it.1).await;
     }
 
+    /// Whether the agent of a host runs, and has not answered yet.
+    pub(crate) fn is_starting(&self, host: NodeIndex) -> bool {
+        let (state, is_ready) = *self.states[host as usize].borrow();
+        self.is_up(host) && state != HostState::Paused && !is_ready
+    }
+
     /// The applications of a host pause with it.
     pub(crate) async fn unpaused(&self, host: NodeIndex) {
         let mut state = self.states[host as usize].subscribe();

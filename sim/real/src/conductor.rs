@@ -124,14 +124,24 @@ async fn perform(cluster: &Rc<Cluster>) -> Result<Option<Vec<CommittedEntry>>, E
         present.iter().try_for_each(|host| lifecycle::power_on(cluster, *host).map(drop))?;
     }
     cluster.router.measure(true);
-    cluster.zero.send_replace(Some(Instant::now()));
+    let zero = Instant::now();
+    cluster.zero.send_replace(Some(zero));
     let mut resolved = Resolved::default();
     for (at, step) in steps(scenario) {
         cluster.sleep_until(at).await;
-        resolved.take_step(cluster, at, step)?;
+        if let Step::Work(_) = step {
+            resolved.take_step(cluster, at, step)?;
+        } else {
+            let due = zero + std::time::Duration::from_nanos(at);
+            cluster.journal.dated(due, || resolved.take_step(cluster, at, step))?;
+        }
     }
     cluster.sleep_until(scenario.duration).await;
     cluster.router.measure(false);
+    // An agent that never answers ends the run with an error, also if the scenario is shorter than the timeout for that.
+    while cluster.all().any(|it| cluster.is_starting(it)) {
+        tokio::time::sleep(std::time::Duration::from_nanos(TICK)).await;
+    }
     if !scenario.servers().is_some_and(|it| it.has_writers()) {
         return Ok(None);
     }

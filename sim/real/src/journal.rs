@@ -55,6 +55,8 @@ pub(crate) enum Fact {
 pub(crate) type Entry = (Instant, NodeIndex, Fact);
 
 struct Pages {
+    /// When the step that is being taken was due.
+    due: Option<Instant>,
     entries: Vec<Entry>,
     /// For each host, the process whose log counts, and the members that it has reported as alive.
     views: Vec<(Option<u32>, NodeSet)>,
@@ -71,6 +73,7 @@ impl Journal {
     pub(crate) fn new(hosts: usize) -> Self {
         Self(Mutex::new(Pages {
             entries: Vec::new(),
+            due: None,
             views: vec![(None, NodeSet::new(hosts)); hosts],
         }))
     }
@@ -83,7 +86,18 @@ impl Journal {
         } else if matches!(fact, Fact::Host(HostState::Off | HostState::Down)) {
             pages.views[host as usize].0 = None;
         }
-        pages.entries.push((Instant::now(), host, fact));
+        let last = pages.entries.last().map(|it| it.0);
+        let at = pages.due.map_or_else(Instant::now, |due| last.map_or(due, |it| it.max(due)));
+        pages.entries.push((at, host, fact));
+    }
+
+    /// Dates the facts of a fault at the time that the scenario gives it. Otherwise the judge would take the moment between that
+    /// time and the real fault for a recovery.
+    pub(crate) fn dated<T>(&self, due: Instant, step: impl FnOnce() -> T) -> T {
+        lock(&self.0).due = Some(due);
+        let result = step();
+        lock(&self.0).due = None;
+        result
     }
 
     /// Adds a member event, unless it comes from a process that has been killed meanwhile.

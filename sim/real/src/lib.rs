@@ -29,6 +29,7 @@ use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::real::{RealRunner, RealScenario};
 use uwasa_sim_engine::run::runner::Progress;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_scenario::config_files::Configured;
 
 use plan::Plan;
 use program::Program;
@@ -44,11 +45,12 @@ impl RealRunner for Runner {
 
     fn prepare(
         &self,
-        spec: &Spec,
+        scenario: &Configured,
         programs: &[PathBuf],
     ) -> Result<Box<dyn RealScenario>, Box<dyn Error>> {
         let programs = programs.iter().map(|it| Program::identify(it)).collect::<Result<_, _>>()?;
-        Ok(Box::new(Prepared { plan: Rc::new(Plan::new(spec, programs)?), plugin: self.0 }))
+        let plan = Plan::new(&scenario.spec, scenario.standalone(), programs)?;
+        Ok(Box::new(Prepared { plan: Rc::new(plan), plugin: self.0 }))
     }
 }
 

@@ -17,9 +17,15 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    pub(crate) fn new(spec: &Spec, programs: Vec<Program>) -> Result<Self, Error> {
+    /// `document` has the keys of the scenario after `--set` and `--config-file`.
+    pub(crate) fn new(
+        spec: &Spec,
+        document: toml::Table,
+        programs: Vec<Program>,
+    ) -> Result<Self, Error> {
         let scenario = spec.root().clone();
-        let support::Review { mut problems, mut notes, preset } = support::review(spec, &programs);
+        let support::Review { mut problems, mut notes, preset } =
+            support::review(spec, document, &programs);
         let of_host =
             |(host, program)| settings::of_host(&scenario, host, program, &preset, &mut problems);
         let hosts = (0..scenario.members_len()).zip(programs.iter().cycle());
@@ -68,7 +74,8 @@ mod tests {
     fn plan(text: &str, version: &str) -> Result<Plan, String> {
         let spec = Spec::of(&format!("title = 't'\nnodes = 4\nduration = '60s'\n{text}"));
         let program = Program::described("p".into(), "p".into(), version);
-        Plan::new(&spec, vec![program]).map_err(|error| error.to_string())
+        Plan::new(&spec, spec.root().text.parse().unwrap(), vec![program])
+            .map_err(|error| error.to_string())
     }
 
     #[test]

@@ -29,10 +29,17 @@ pub(crate) struct Program {
 impl Program {
     pub(crate) fn identify(path: &Path) -> Result<Self, Error> {
         let name = path.display().to_string();
-        let failed =
-            |error: io::Error| Error::Program { name: name.clone(), reason: error.to_string() };
-        // A bare name is looked up in PATH.
         let is_bare = path.components().count() == 1;
+        let failed = |error: io::Error| {
+            let reason = if is_bare && error.kind() == io::ErrorKind::NotFound {
+                format!(
+                    "it is not in PATH, where a name without a slash is looked up (./{name} names a file)"
+                )
+            } else {
+                error.to_string()
+            };
+            Error::Program { name: name.clone(), reason }
+        };
         let path =
             if is_bare { path.to_owned() } else { std::path::absolute(path).map_err(failed)? };
         let mut text = version_text(&path, false).map_err(failed)?;

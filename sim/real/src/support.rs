@@ -64,9 +64,8 @@ pub(crate) struct Review {
     pub(crate) preset: String,
 }
 
-pub(crate) fn review(spec: &Spec, programs: &[Program]) -> Review {
+pub(crate) fn review(spec: &Spec, root: Table, programs: &[Program]) -> Review {
     let (scenario, mut review) = (spec.root(), Review::default());
-    let root: Table = scenario.text.parse().expect("the scenario was parsed from this text");
     let preset = root.get("config").and_then(|it| it.get("preset")?.as_str());
     review.preset = preset.unwrap_or("lan").to_owned();
     review.keys(("", ""), &Value::Table(root), spec.has_servers());

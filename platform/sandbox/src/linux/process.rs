@@ -9,7 +9,7 @@ use std::{env, fs, io};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::resource::{Resource, UsageWho, getrlimit, getrusage, setrlimit};
-use nix::sys::signal::{Signal as Number, kill, killpg};
+use nix::sys::signal::{SigSet, Signal as Number, kill, killpg};
 use nix::sys::time::TimeValLike as _;
 use nix::unistd::{Pid, getegid, geteuid};
 use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGTERM};
@@ -26,6 +26,10 @@ const PARENT: &str = "UWASA_SANDBOX_PARENT";
 pub fn isolate() -> Result<Option<u8>, Error> {
     if let Some(parent) = env::var(PARENT).ok().filter(|_| process::id() == 1) {
         set_pdeathsig(Number::SIGKILL).map_err(|error| Error::Restart(error.into()))?;
+        // This process is in a background group. With `stty tostop`, each write to the terminal would be repeated for ever.
+        SigSet::from(Number::SIGTTOU)
+            .thread_block()
+            .map_err(|error| Error::Restart(error.into()))?;
         // The parent may have been killed before that call.
         let is_orphan = status_field("PPid:").map_err(Error::Restart)? != parent;
         return Ok(is_orphan.then_some(1));

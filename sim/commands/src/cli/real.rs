@@ -24,7 +24,7 @@ pub(super) fn prepare(
     programs: &[PathBuf],
     console: &mut Console,
 ) -> Option<Vec<Box<dyn RealScenario>>> {
-    let all = Vec::from_iter(scenarios.iter().map(|it| runner.prepare(&it.spec, programs)));
+    let all = Vec::from_iter(scenarios.iter().map(|it| runner.prepare(it, programs)));
     for error in all.iter().filter_map(|it| it.as_ref().err()) {
         console.errors(&error.to_string());
     }

@@ -151,6 +151,8 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
         ));
         return Exit::Input;
     }
+    // A real run is process 1 of its namespace, which discards signals until it has a handler.
+    let stop = interrupt::listen("reporting the finished seeds");
     let runner = program.real.filter(|_| !args.real.is_empty());
     let real =
         runner.map_or(Some(Vec::new()), |it| real::prepare(it, &scenarios, &args.real, console));
@@ -158,7 +160,6 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
     if !args.no_report && !can_write(&scenarios, args, console) {
         return Exit::Failed;
     }
-    let stop = interrupt::listen("reporting the finished seeds");
     let mut exit = Exit::Met;
     let mut all = Collected::default();
     for (index, configured) in scenarios.iter().enumerate() {
@@ -233,9 +234,10 @@ fn can_write(scenarios: &[Configured], args: &RunArgs, console: &mut Console) ->
         if let Err(error) = folder::check(&out) {
             all = false;
             console.error(format!(
-                "{}: the report could not be written to {}, so nothing was run: {error}, or use --no-report",
+                "{}: the report could not be written to {}, so nothing was run: {error}{}",
                 scenario.file.display(),
-                out.display()
+                out.display(),
+                if args.real.is_empty() { ", or use --no-report" } else { "" }
             ));
         }
     }

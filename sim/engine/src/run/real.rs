@@ -6,6 +6,7 @@ use std::panic::RefUnwindSafe;
 use std::path::{Path, PathBuf};
 
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_scenario::config_files::Configured;
 
 use super::runner::Progress;
 use crate::results::PoolRun;
@@ -19,7 +20,7 @@ pub trait RealRunner: Debug + RefUnwindSafe + Sync {
     /// Checks that the programs can follow the scenario. The error has a line for each thing that they cannot do.
     fn prepare(
         &self,
-        spec: &Spec,
+        scenario: &Configured,
         programs: &[PathBuf],
     ) -> Result<Box<dyn RealScenario>, Box<dyn Error>>;
 }

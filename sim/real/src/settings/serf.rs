@@ -13,7 +13,7 @@ pub(crate) const SNAPSHOT: &str = "snapshot";
 pub(crate) const KEYRING: &str = "keyring.json";
 
 /// The settings that every `serf` has, by their names in scenarios and in its file.
-const KEYS: [(&str, &str); 10] = [
+const KEYS: [(&str, &str); 9] = [
     ("broadcast_timeout", "broadcast_timeout"),
     ("reconnect_interval", "reconnect_interval"),
     ("reconnect_timeout", "reconnect_timeout"),
@@ -23,7 +23,6 @@ const KEYS: [(&str, &str); 10] = [
     ("query_bytes_max", "query_size_limit"),
     ("query_response_bytes_max", "query_response_size_limit"),
     ("rejoin_after_leave", "rejoin_after_leave"),
-    ("validate_node_names", "validate_node_names"),
 ];
 
 /// The file, and the settings that the program lacks.
@@ -55,6 +54,7 @@ pub(super) fn of_host(
     for (name, value) in changes(scenario, host, program, [&preset, &own]) {
         match KEYS.iter().find(|it| it.0 == name) {
             Some((_, key)) => file[key] = value,
+            None if name == "validate_node_names" && program.is_uwasa => file[&name] = value,
             None if name == "keyring_file" => {}
             None if name == "name_conflict_resolution" => {
                 file["disable_name_resolution"] = true.into()
