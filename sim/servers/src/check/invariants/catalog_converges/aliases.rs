@@ -110,7 +110,7 @@ mod tests {
     fn an_alias_must_follow_the_checks_of_its_target_and_of_that_node_but_no_others() {
         assert_eq!(verdict("service:web:1", 106), "");
         for check in ["service:web:1", "_service_maintenance:web", "_node_maintenance"] {
-            assert!(verdict(check, 107).ends_with("has been critical since 100s"), "{check}");
+            assert!(verdict(check, 107).ends_with("critical since 100.000 s"), "{check}");
         }
         for check in
             ["service:job:1", "service:web:x:1", "_service_maintenance:job", "service:web:alias"]
