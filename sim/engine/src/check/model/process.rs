@@ -260,7 +260,12 @@ impl Process {
                     self.streams.transfers.accept(member.profile.node, payload, step.now);
                     return Ok(());
                 }
-                member.map_or(Ok(()), |it| messages::check_sent((&to, it.addr()), &payload, step))
+                let Some(member) = member else {
+                    // The node gives up only the new message. Older ones may still be on a stream.
+                    step.outputs.given_up.retain(|it| (&*it.0, it.1, it.2) != (&*to, 1, false));
+                    return Ok(());
+                };
+                messages::check_sent((&to, member.addr()), &payload, step)
             }
             Cause::TestPath(member) => self.test_path(member, step),
             Cause::PingUnsent => self.probes.on_unsent(step.now),
