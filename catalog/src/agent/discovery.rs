@@ -439,7 +439,7 @@ impl Agent {
                     self.timers.advance(Timer::CutOff, self.now.plus_nanos(ELECTION_GRACE));
                     self.choose_server_soon();
                 } else {
-                    self.confirm_servers();
+                    self.confirm_servers(link);
                     self.verify_all_soon();
                 }
             }

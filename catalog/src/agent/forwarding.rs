@@ -178,6 +178,9 @@ impl Agent {
         if matches!(response, RpcResponse::Download { .. } | RpcResponse::Chunk(_)) {
             self.note_download();
         }
+        if matches!(task.origin, Origin::Own(Purpose::FetchNodes)) {
+            self.consul.fetched_on = Some(link);
+        }
         match response {
             RpcResponse::NotLeader => {
                 let is_late = self.now.nanos_since(remote.sent) > task.hold.max(2 * ELECTION_GRACE);

@@ -150,11 +150,6 @@ impl Links {
         self.all_open().any(|(_, open)| !open.is_silent(now) && !open.is_leaderless(now))
     }
 
-    /// Whether any connected server has a leader, as it has said last.
-    pub(super) fn is_led(&self) -> bool {
-        self.all_open().any(|(_, open)| open.leaderless.is_none())
-    }
-
     /// Whether [`Self::has_leader`] holds until something new is heard or asked.
     pub(super) fn is_settled(&self) -> bool {
         self.all_open().any(|(_, open)| open.probed.is_none() && open.leaderless.is_none())

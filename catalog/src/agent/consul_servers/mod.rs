@@ -47,6 +47,8 @@ pub(super) struct ConsulServers {
     has_synced: bool,
     /// The servers in use have answered its last fetch.
     pub(super) has_fetched: bool,
+    /// The link on which the last reply to such a fetch arrived.
+    pub(super) fetched_on: Option<LinkId>,
     /// The last attempt has failed for a reason that does not pass.
     is_refused: bool,
     /// During the trial, since when no live server can be called.
@@ -107,7 +109,9 @@ impl Agent {
         self.consul.is_refused = error.is_some_and(ClusterError::is_refusal);
         self.consul.has_synced |= error.is_none();
         self.consul.has_fetched = error.is_none();
-        self.confirm_servers();
+        if let Some(link) = self.consul.fetched_on.take() {
+            self.confirm_servers(link);
+        }
         if self.consul.are_used && error.is_none() {
             self.timers.clear(Timer::ConsulTrial);
             // Consul 1.8 does not store them, so they would differ in every round.
@@ -118,9 +122,11 @@ impl Agent {
         }
     }
 
-    /// Binds a client to its servers, once they serve it and have a leader.
-    pub(super) fn confirm_servers(&mut self) {
-        if self.is_server() || !self.consul.has_fetched || !self.links.is_led() {
+    /// Binds a client to its servers, once they serve it and have a leader. Only the server that has just spoken on `link` can
+    /// vouch for the leader, because the link to a crashed server stays open for seconds.
+    pub(super) fn confirm_servers(&mut self, link: LinkId) {
+        let is_led = self.links.open(link).is_some_and(|it| it.leaderless.is_none());
+        if self.is_server() || !self.consul.has_fetched || !is_led {
             return;
         }
         let chooser = &mut self.discovery.chooser;
