@@ -55,8 +55,8 @@ pub(super) struct AntiEntropy {
     written: VecDeque<(Instant, Vec<Change>)>,
     /// The next round compares all local items again.
     verifies_all: bool,
-    /// This server has compared local changes with its own rows while it had no leader. Those may lack a row that is to be removed.
-    has_compared_without_leader: bool,
+    /// Local changes were compared with rows that may be far behind, and so may lack a row that is to be removed.
+    has_compared_old_rows: bool,
     /// An entry of this server's log that is not applied yet, and when it was the last one.
     unapplied: Option<(u64, Instant)>,
     /// What ACLs keep out of the catalog, and why. `None` is the node.
@@ -114,7 +114,7 @@ impl Default for AntiEntropy {
             is_requested: false,
             written: VecDeque::new(),
             verifies_all: false,
-            has_compared_without_leader: false,
+            has_compared_old_rows: false,
             unapplied: None,
             blocked: BTreeMap::new(),
             accepted: BTreeSet::new(),
@@ -271,8 +271,7 @@ impl Agent {
         let is_calm =
             !self.local.has_changes() && pushed.is_empty() && self.anti_entropy.blocked.is_empty();
         self.mark_for_verification();
-        let is_cut_off = self.is_server() && self.view.status.leader.is_none() && store.index() > 0;
-        self.anti_entropy.has_compared_without_leader |= is_cut_off && self.local.has_changes();
+        self.note_old_rows(&store);
         self.anti_entropy.withdrawals.release(&mut self.local);
         let Some(round) = &mut self.anti_entropy.round else { return };
         let store = round.rows.take().unwrap_or(store);
@@ -521,10 +520,27 @@ impl Agent {
         self.set_timer(Timer::VerifyAll, VERIFY_DELAY);
     }
 
+    fn reaches_leader(&self) -> bool {
+        self.view.status.leader.is_some() || !self.is_server() && self.links.has_leader(self.now)
+    }
+
+    /// A client's first round after an outage is a full one, and the server that answers it may have been cut off too.
+    fn note_old_rows(&mut self, rows: &Store) {
+        let is_full = self.anti_entropy.round.as_ref().is_some_and(|it| it.is_full);
+        let may_be_old = !self.reaches_leader() || !self.is_server() && is_full;
+        if may_be_old && rows.index() > 0 && self.local.has_changes() {
+            self.anti_entropy.has_compared_old_rows = true;
+            self.timers.advance(Timer::VerifyAll, self.now.plus_nanos(VERIFY_DELAY));
+        }
+    }
+
     pub(super) fn verify_all(&mut self) {
         self.anti_entropy.verifies_all = true;
-        let is_full = self.view.status.leader.is_some()
-            && std::mem::take(&mut self.anti_entropy.has_compared_without_leader);
+        let is_full =
+            self.reaches_leader() && std::mem::take(&mut self.anti_entropy.has_compared_old_rows);
+        if self.anti_entropy.has_compared_old_rows {
+            self.verify_all_soon();
+        }
         self.request_sync(is_full);
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use uwasa_core::time::Instant;
+use uwasa_core::time::{Instant, SECOND};
 
 use super::response::{Content, Reading, Writing};
 use super::task::{Task, Wait};
@@ -18,6 +18,9 @@ use crate::rpc::{BackupCall, RpcRequest, RpcResponse};
 use crate::server::{self, Failed, Request};
 use crate::store::restore::Step;
 use crate::store::{Applied, Store, Topic, Watched};
+
+/// How long a request waits for Raft at least. A short `rpc_hold_timeout` limits the wait for a leader, not that for slow disks.
+const COMMIT_TIMEOUT_MIN: u64 = 7 * SECOND;
 
 impl Agent {
     /// `needs_leader`: no follower could serve it.
@@ -140,7 +143,11 @@ impl Agent {
     /// Submits a request to this agent's server.
     pub(super) fn ask(&mut self, mut task: Box<Task>, request: Request, wait: Wait) {
         self.tell_server(server::Input::Request(task.next_number(), request));
-        self.park(task, wait, self.now.plus_nanos(self.hold()));
+        self.park(task, wait, self.commit_deadline());
+    }
+
+    fn commit_deadline(&self) -> Instant {
+        self.now.plus_nanos(self.hold().max(COMMIT_TIMEOUT_MIN))
     }
 
     pub(super) fn on_answer(&mut self, number: u64, result: Result<Answer, Failed>) {
@@ -188,7 +195,7 @@ impl Agent {
             (Wait::Order(None), Ok(_)) => self.read(task, Consistency::Leader),
             (Wait::Barrier, Ok(Answer::Index(index))) if index > self.view.store.index() => {
                 self.tasks.barriers.insert((index, task.id));
-                self.park(task, Wait::Index(index), self.now.plus_nanos(self.hold()));
+                self.park(task, Wait::Index(index), self.commit_deadline());
             }
             (Wait::Barrier, Ok(Answer::Index(_))) => self.after_barrier(task),
             _ => self.on_failure(task, Failed::Unknown),

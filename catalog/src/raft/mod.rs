@@ -138,6 +138,8 @@ pub(crate) struct RaftNode {
     refused_candidate: Option<(ServerId, u64)>,
     /// Neither this server nor any that has granted it a pre-vote has known a leader since it started: see [`restart`].
     is_cold: bool,
+    /// This server started with no more than a bootstrap in its log, so its own election is a cluster's first.
+    is_new: bool,
     /// The followers whose probe was repeated in the last heartbeat interval, and when.
     reprobed: Vec<(ServerId, Instant)>,
     /// The term and the index of the last append that this server has acknowledged.
@@ -190,7 +192,8 @@ impl RaftNode {
             lagging_voters: 0,
             conflict: None,
             refused_candidate: None,
-            is_cold: !is_new,
+            is_cold: true,
+            is_new,
             reprobed: Vec::new(),
             acknowledged: (0, 0),
             mutant,

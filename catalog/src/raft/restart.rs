@@ -32,7 +32,7 @@ impl RaftNode {
             return;
         }
         let raft = &mut self.raw.raft;
-        let has_begun = was_pre_candidate && raft.state == StateRole::Candidate;
+        let has_begun = !self.is_new && was_pre_candidate && raft.state == StateRole::Candidate;
         if has_begun {
             // Neither the new term nor the vote in it has been written or sent yet.
             raft.term += SKIPPED_TERMS;

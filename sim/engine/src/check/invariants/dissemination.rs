@@ -69,6 +69,8 @@ pub(super) struct Checker {
     joins: BTreeSet<(NodeIndex, u64)>,
     /// The joins that were under way at the first merge of a process. It is a member once they have ended.
     first_joins: BTreeSet<(NodeIndex, u64)>,
+    /// The joins of a peer that has forgotten the host's cluster, or has never known it.
+    foreign_joins: BTreeSet<(NodeIndex, u64)>,
     /// The hosts that have left, until a peer of their next process has seen an event. Other peers do not count as its first.
     returning: Set<NodeIndex>,
     /// When each process accepted its first event, and the peer whose state brought it, if one did.
@@ -399,7 +401,12 @@ impl GossipChecker for Checker {
                 self.joins.retain(|(host, _)| *host != node);
                 self.open.values_mut().for_each(|sent| sent.forget(node));
             }
-            Fact::Asked { command: Command::Join { .. }, .. } => {}
+            Fact::Asked { op, command: Command::Join { seeds, replay_events } } => {
+                if !replay_events && seeds.iter().any(|it| clusters::is_stranger(node, *it, stage))
+                {
+                    self.foreign_joins.insert((node, *op));
+                }
+            }
             Fact::Asked { op, command } => {
                 self.joins.remove(&(node, *op));
                 if let Command::UserEvent { name, payload, coalesce } = command {
@@ -408,6 +415,9 @@ impl GossipChecker for Checker {
                 }
             }
             Fact::Done { op, result } => {
+                if self.foreign_joins.remove(&(node, *op)) && result.is_ok() {
+                    self.open.values_mut().for_each(|sent| _ = sent.outsiders.set(node, true));
+                }
                 if self.joins.remove(&(node, *op)) && result.is_ok() {
                     self.raise_floor(node, stage);
                 } else if let (Some((name, payload, coalesces)), Ok(Reply::EventSent { ltime })) =

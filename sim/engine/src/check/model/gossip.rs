@@ -1,6 +1,7 @@
 //! The broadcast queues, and the rounds that empty them: docs/protocol.md, "Gossip".
 
 use std::collections::BTreeMap;
+use std::iter::repeat_n;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
@@ -185,7 +186,9 @@ impl Queues {
         };
         let room = room(step)
             .saturating_sub(size(&mut datagram.messages[..datagram.explained].iter()) + 8);
-        let all_fit = self.entries.len() < PARTS_MAX && size(&mut self.entries.keys()) <= room;
+        let mut copies =
+            self.entries.iter().flat_map(|(bytes, it)| repeat_n(bytes, it.doubtful.max(1)));
+        let all_fit = copies.clone().count() < PARTS_MAX && size(&mut copies) <= room;
         let taken = &datagram.messages[datagram.explained..];
         let ranks: Vec<_> = taken
             .iter()

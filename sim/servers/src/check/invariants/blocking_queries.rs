@@ -79,7 +79,11 @@ impl Checker {
             return None;
         }
         let (host, (_, led)) = (truth.host(query.host), truth.stable_leader()?);
-        let refused = self.refused_at.get(&query.host).copied().unwrap_or(0);
+        // A follower that forwards a client's query repeats it in the client's place.
+        let may_carry =
+            |node: NodeIndex| node == query.host || !host.is_server && truth.host(node).is_server;
+        let refusals = self.refused_at.iter().filter(|(node, _)| may_carry(**node));
+        let refused = refusals.map(|(_, at)| *at).max().unwrap_or(0);
         let changed = query.restored_at.or(query.outdated_since)?.max(refused);
         let stable = host.reached_since?.max(host.misled_at).max(led);
         let mut deadline = changed.max(stable).saturating_add(truth.deadline(2));

@@ -196,7 +196,10 @@ impl Survey<'_> {
     }
 
     fn can_follow(&self, node: NodeIndex, quorum: &[NodeIndex]) -> bool {
-        let is_known = |other: &NodeIndex| self.is_clique(&[node, *other]);
+        let is_known = |other: &NodeIndex| {
+            self.is_clique(&[node, *other])
+                && (self.is_ideal || self.tags(*other, node) == self.tags(node, node))
+        };
         self.truth.host(node).is_server
             && !quorum.is_empty()
             && self.is_sound(node)
@@ -298,6 +301,13 @@ impl Survey<'_> {
             tags::decode(&member.profile.meta).get("id").map(str::to_owned)
         };
         !self.truth.host(subject).was_client || id_tag(observer) == id_tag(subject)
+    }
+
+    /// The tags of a member in another's gossip. Only they say that a host has become a server, and which one.
+    fn tags(&self, observer: NodeIndex, subject: NodeIndex) -> Option<&[u8]> {
+        let world = self.stage.scene;
+        let node = world.nodes[observer as usize].as_ref()?;
+        Some(&node.member(NodeId(subject), world.pool)?.profile.meta)
     }
 
     /// The status of a member in another's gossip; `None` if it is unknown, or known at another address.

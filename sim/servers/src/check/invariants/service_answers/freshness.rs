@@ -65,6 +65,12 @@ pub(super) struct Freshness {
     rolled_back_to: Option<u64>,
 }
 
+/// The state of an earlier cluster, or from before a rollback, has no entry of the present history, whatever its index is.
+fn renumbered(node: NodeIndex, index: u64, truth: &Truth) -> u64 {
+    let is_earlier = !truth.is_current(node) || truth.host(node).is_rewound;
+    if truth.clusters.len() > 1 && is_earlier { 0 } else { index }
+}
+
 impl Freshness {
     pub(super) fn observe(
         &mut self,
@@ -79,13 +85,13 @@ impl Freshness {
                     self.rolled_back_to = Some(index);
                 }
                 self.waiting.insert(node, index);
-                self.least.set(at, self.least.last().min(index));
+                self.least.set(at, self.least.last().min(renumbered(node, index, truth)));
             }
             ServerFact::Reached { .. } | ServerFact::Began { .. } | ServerFact::Ended => {
                 self.waiting.remove(&node);
                 let running = truth.servers().filter(|(_, it)| it.has_replica && it.applied > 0);
-                let applied =
-                    running.map(|(_, it)| it.applied).chain(self.waiting.values().copied());
+                let waiting = self.waiting.iter().map(|(node, it)| renumbered(*node, *it, truth));
+                let applied = running.map(|(_, it)| it.applied).chain(waiting);
                 self.least.set(at, applied.min().unwrap_or(0));
                 let led = truth.leader.map_or(0, |(leader, _)| truth.host(leader).applied);
                 self.led.set(at, led.max(self.led.last()));
