@@ -46,7 +46,11 @@ impl MassFailure {
 
 impl Serf {
     /// A member has failed.
-    pub(super) fn detect_mass_failure(&mut self, swim: &Swim, cx: &mut SwimCx<'_>) {
+    pub(super) fn detect_mass_failure(&mut self, id: NodeId, swim: &Swim, cx: &mut SwimCx<'_>) {
+        if let Some(mass) = &mut self.mass_failure {
+            // It may have returned and failed again since the last review.
+            mass.older.remove(&id);
+        }
         let (interval, live) = (duration_nanos(cx.config.probe_interval), live_peers(swim));
         let (all, is_unanswered) = (self.departed.failed_len(), is_unanswered(swim));
         let is_mass = |failed: usize| is_unanswered || failed > live.max(1);

@@ -352,7 +352,7 @@ impl Serf {
     /// A member has failed: it will be looked for, and erased at last.
     pub(super) fn watch_for(&mut self, id: NodeId, swim: &Swim, cx: &mut SwimCx<'_>) {
         self.departed.add(id, MemberStatus::Failed, cx.now);
-        self.detect_mass_failure(swim, cx);
+        self.detect_mass_failure(id, swim, cx);
         arm_reap(cx);
         if cx.config.rules().heal_partitions {
             self.restart_healing(Some(id), cx);

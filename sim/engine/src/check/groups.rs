@@ -24,7 +24,7 @@ type Link = (NodeIndex, NodeIndex);
 pub(super) struct Groups {
     /// A union-find forest of the links that hold whatever the other side answers.
     firm: Vec<u32>,
-    /// The links that only a snapshot has told of.
+    /// The links that only a snapshot has told of, and those to a failed member that does not know their holder.
     remembered: Vec<Link>,
     /// The smallest index in the group of each host.
     roots: Vec<u32>,
@@ -51,6 +51,7 @@ impl Groups {
                     match knows(one, other, calls, world) {
                         // A snapshot stores no versions.
                         Some(vsn) if vsn == Vsn::default() => remembered.push((one, other)),
+                        Some(_) if is_one_sided(one, other, world) => remembered.push((one, other)),
                         Some(_) => apart[side] -= u32::from(unite(&mut firm, one, other)),
                         None => {}
                     }
@@ -91,6 +92,14 @@ impl Groups {
             self.roots = roots(&self.firm, &self.remembered);
         }
     }
+}
+
+/// Whether `one` holds `other` as failed, and `other` has no record of `one`. Such a link ends when the record is reaped.
+fn is_one_sided(one: NodeIndex, other: NodeIndex, world: WorldView<'_>) -> bool {
+    let status = |holder: NodeIndex, subject| {
+        world.nodes[holder as usize].as_ref()?.member_status(NodeId(subject))
+    };
+    status(one, other) == Some(MemberStatus::Failed) && status(other, one).is_none()
 }
 
 /// The versions in the record by which `one` can reach `other`. `calls`: it reconnects to failed members.

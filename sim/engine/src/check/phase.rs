@@ -362,10 +362,18 @@ impl Phase {
                 self.disturb(moment.at);
             }
             // Members that had forgotten each other meet, as through their seeds.
-            Fact::Trace(&Trace::Edge { subject, from: None, .. })
-                if self.groups.is_some()
-                    && self.common_side(moment.node, subject.0).is_some()
-                    && !self.connected(moment.node, subject.0) =>
+            // A member that was reaped may still have a dead record in SWIM's table.
+            Fact::Trace(
+                &(Trace::Edge { subject, from: None, .. }
+                | Trace::Edge {
+                    subject,
+                    from: Some(MemberState::Dead),
+                    to: Some(MemberState::Alive),
+                    ..
+                }),
+            ) if self.groups.is_some()
+                && self.common_side(moment.node, subject.0).is_some()
+                && !self.connected(moment.node, subject.0) =>
             {
                 self.accuse(moment.at);
             }

@@ -81,14 +81,17 @@ impl Checker {
             return;
         };
         let Some(node) = stage.scene.nodes[moment.node as usize].as_ref() else { return };
-        let Some(own) = node.member(node.id(), stage.scene.pool) else { return };
-        let named = asked.names.is_empty() || asked.names.contains(own.name);
-        let own_tags = tags::decode(&own.profile.meta);
-        let tagged = asked.tags.iter().all(|(tag, expr)| {
-            expr.as_ref().is_none_or(|expr| expr.is_match(own_tags.get(tag).unwrap_or_default()))
+        let name = stage.scene.pool.name(node.id());
+        let named = asked.names.is_empty() || asked.names.contains(name);
+        // A node that has left still answers after it has reaped its own record, and only that record shows its tags.
+        let tagged = node.member(node.id(), stage.scene.pool).is_none_or(|own| {
+            let own_tags = tags::decode(&own.profile.meta);
+            asked.tags.iter().all(|(tag, expr)| {
+                expr.as_ref().is_none_or(|it| it.is_match(own_tags.get(tag).unwrap_or_default()))
+            })
         });
         if named && tagged {
-            asked.meant.insert(own.name.into());
+            asked.meant.insert(name.into());
         }
     }
 

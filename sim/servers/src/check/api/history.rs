@@ -96,6 +96,8 @@ pub(super) struct History {
     pub(super) deposed: Spans,
     /// The same after a clock fault in its term, so that it may have trusted its lease.
     pub(super) wrong_leases: Spans,
+    /// The servers may have swept their tombstones from this time on.
+    pub(super) first_sweep: Option<Nanos>,
     /// The next fact replaces the state.
     pub(super) is_resetting: bool,
     /// The servers that believe that they lead, and since when.
@@ -171,6 +173,7 @@ impl History {
 
     /// Notes the conditions since the last survey.
     pub(super) fn survey(&mut self, at: Nanos, truth: &Truth) {
+        self.first_sweep = Some(truth.plan.sweep_every.unwrap_or(600 * uwasa_core::time::SECOND));
         let last = std::mem::replace(&mut self.surveyed_at, at);
         if !truth.are_server_clocks_true(last) {
             self.wrong_clocks.add(last, at);

@@ -223,7 +223,11 @@ impl Rules<'_> {
             .filter(|steady| *steady < since && !self.history.deposed.touches(since, call.ended))?;
         let (scope, periods) = (scope(&call.request)?, self.timeline.between(since, call.ended));
         let is_unchanged = periods.iter().all(|it| it.gap.is_none() && it.changes & scope == 0);
-        (is_unchanged && call.index > blocking.index)
+        // A sweep raises the index of the services and nodes that do not exist.
+        let may_be_swept = scope == CATALOG
+            && reply.rows().is_empty()
+            && self.history.first_sweep.is_some_and(|it| it <= call.ended);
+        (is_unchanged && !may_be_swept && call.index > blocking.index)
             .then(|| "although its data has not changed".to_owned())
     }
 

@@ -36,7 +36,8 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
         let is_served = fast.is_served(node, &fast_quorum);
         let is_reached = is_served || slow.is_served(node, &quorum);
         let states = [is_served, is_reached, slow.can_follow(node, &quorum)];
-        (states, slow.is_misled(node), leader.and_then(|it| slow.status(it, node)))
+        let lacks_leader = leader.is_some_and(|it| slow.status(node, it).is_none());
+        (states, [slow.is_misled(node), lacks_leader], leader.and_then(|it| slow.status(it, node)))
     };
     let hosts: Vec<_> = stage.phase.members().map(of_host).collect();
     let (ideal, mut ideal_quorum) = (Survey { is_ideal: true, ..slow }, None);
@@ -64,7 +65,7 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
         let repair = repair.filter(|_| stranded.contains(&node));
         host.stranded_since = repair.map(|(calm, time)| (since.max(calm), time));
     }
-    for (host, (states, is_misled, gossip)) in truth.hosts.iter_mut().zip(hosts) {
+    for (host, (states, [is_misled, lacks_leader], gossip)) in truth.hosts.iter_mut().zip(hosts) {
         // `certificates` bounds the time for which a client lacks one.
         let ([is_served, is_reached, can_follow], is_taken) = (states, !host.lacks_certificate);
         for (since, holds) in [
@@ -76,7 +77,7 @@ pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
             *since = holds.then(|| since.unwrap_or(at));
         }
         host.misled_at = if is_misled { at } else { host.misled_at };
-        host.gossip = gossip;
+        (host.gossip, host.lacks_leader) = (gossip, lacks_leader);
         host.linked_ticks = host.linked_since.map_or(0, |_| host.linked_ticks.saturating_add(1));
     }
 }

@@ -90,6 +90,8 @@ pub(crate) struct Host {
     /// The members that its gossip shows as failed or left, and when that last changed.
     pub(crate) gone: BTreeSet<NodeIndex>,
     pub(crate) gone_at: Nanos,
+    /// Its own gossip lacks the leader, or has that at a former address. It may hear the leader, but cannot call it.
+    pub(crate) lacks_leader: bool,
     /// Its status in the leader's gossip, at the last tick with a quorum.
     pub(crate) gossip: Option<MemberStatus>,
 }
@@ -119,6 +121,7 @@ impl Host {
             started_at: 0,
             wiped_at: None,
             open_faults: 0,
+            lacks_leader: false,
             clock_faults: 0,
             clock_changed: None,
             served_since: None,

@@ -139,6 +139,7 @@ impl Freshness {
             let it = self.server(node);
             let is_sound = it.late_until < at
                 && host.open_faults == 0
+                && !host.lacks_leader
                 && host.gossip == Some(MemberStatus::Alive);
             let is_in_touch = is_linked && is_sound && it.follows == leader;
             it.in_touch_since = is_in_touch.then(|| it.in_touch_since.unwrap_or(at));
