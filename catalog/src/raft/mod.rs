@@ -491,7 +491,9 @@ impl RaftNode {
             {
                 message.context = Bytes::copy_from_slice(&sum);
             }
-            if message.get_msg_type() == MessageType::MsgRequestPreVote && self.missing().is_some()
+            // A request may have waited here while the log was repaired.
+            if message.get_msg_type() == MessageType::MsgRequestPreVote
+                && (self.missing().is_some() || message.index < self.raw.raft.raft_log.last_index())
             {
                 continue;
             }

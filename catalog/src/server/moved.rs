@@ -350,8 +350,9 @@ impl Server {
     /// clone that gets its address in one start and its name in the next.
     pub(super) fn forget_accepted_move(&mut self) {
         let View { status, raft, .. } = &*self.view;
-        let is_accepted =
-            |_: &mut Owner| raft.current_at.is_some() && status.servers.voters().count() > 1;
+        let is_accepted = |_: &mut Owner| {
+            raft.current_at.is_some() && status.servers.voters().any(|id| id != status.id)
+        };
         if let Some((owner, writer)) =
             self.new_owner.take_if(is_accepted).zip(self.disk.writer.as_ref())
             && let Err(error) = writer.edit_identity(|it| it.owner = Some(owner))

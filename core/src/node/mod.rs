@@ -224,7 +224,7 @@ impl Node {
         self.now = self.now.max(cx.now);
         let mut scratch = cx.out.take_scratch();
         let mut turn = Turn { pool: cx.pool, out: cx.out, scratch: &mut scratch };
-        let is_timeout = matches!(input, Input::Timeout);
+        let (is_timeout, members) = (matches!(input, Input::Timeout), self.members_len());
         match input {
             Input::Timeout => self.on_timeout(&mut turn),
             Input::Datagram { from, bytes } => {
@@ -234,6 +234,9 @@ impl Node {
             }
             Input::Stream { id, event } => self.on_stream(id, event, &mut turn),
             Input::Command { op, command } => self.on_command(op, command, &mut turn),
+        }
+        if self.members_len() > members {
+            self.note_heard_members(turn.pool);
         }
         self.settle(&mut turn);
         while is_timeout && self.deadline().is_some_and(|(at, _)| at <= self.now) {

@@ -30,6 +30,9 @@ const ABSENT_INTERVAL: u64 = SECOND;
 pub(super) struct Remembered {
     name: Box<str>,
     addr: SocketAddr,
+    /// It has had a record since the restart. That record may have been pruned, and must not come back as a failed one.
+    #[serde(default)]
+    was_heard: bool,
 }
 
 /// Attempts to join remembered members.
@@ -92,7 +95,7 @@ impl Node {
         let own = turn.pool.profile(self.swim.own().profile).socket_addr();
         let mut remembered: Vec<Remembered> = remembered
             .filter(|(_, addr)| *addr != own)
-            .map(|(name, addr)| Remembered { name: name.into(), addr })
+            .map(|(name, addr)| Remembered { name: name.into(), addr, was_heard: false })
             .collect();
         self.rng.shuffle(&mut remembered);
         if !remembered.is_empty() {
@@ -141,7 +144,7 @@ impl Node {
         self.rejoin.first = Vec::new();
         self.rejoin.looks_again = true;
         while let Some(member) = self.rejoin.second.pop() {
-            if self.has_heard_of(&member.name, turn.pool) {
+            if member.was_heard || self.has_heard_of(&member.name, turn.pool) {
                 continue;
             }
             let to = member.addr;
@@ -171,8 +174,8 @@ impl Node {
         let under_way = &self.rejoin.under_way;
         let is_tried = |member: &mut Remembered| !under_way.contains(&member.addr);
         let tried: Vec<Remembered> = self.rejoin.silent.extract_if(.., is_tried).collect();
-        for Remembered { name, addr } in tried {
-            if !self.has_heard_of(&name, turn.pool) {
+        for Remembered { name, addr, was_heard } in tried {
+            if !was_heard && !self.has_heard_of(&name, turn.pool) {
                 let (serf, swim, mut cx) = self.serf(turn);
                 serf.miss(&name, addr, swim, &mut cx);
             }
@@ -186,6 +189,15 @@ impl Node {
             self.dial_remembered(to, turn);
         } else {
             self.dial_rejoin(to, turn);
+        }
+    }
+
+    /// An input has added members.
+    pub(super) fn note_heard_members(&mut self, pool: &Pool) {
+        let Rejoin { second, silent, .. } = &mut self.rejoin;
+        for member in second.iter_mut().chain(silent).filter(|it| !it.was_heard) {
+            let record = pool.find(&member.name).and_then(|id| self.swim.record(id));
+            member.was_heard = record.is_some();
         }
     }
 

@@ -38,6 +38,8 @@ pub enum CertificateFact {
         applied: u64,
         /// The certificate names only the client, under the trust domain of its CA.
         has_proper_names: bool,
+        /// The request had the client's own agent token, and not the one that the client uses until it gets that.
+        has_own_token: bool,
     },
     /// This client asks for a certificate.
     Asks,

@@ -307,8 +307,9 @@ impl Process {
             (self.table.count(|it| it.status == Some(Failed)), self.healing.reaped.len());
         let others = self.table.count(|it| it.status.is_some() && it.status != Some(Failed));
         let live = self.table.count(Row::is_live).max(others);
+        let is_alone = self.table.count(Row::is_live) == 1;
         let ticks = match (failed, reaped) {
-            _ if !self.commands.is_alive() || rules.heal_in_turns && live == 1 => [0.0; 2],
+            _ if !self.commands.is_alive() || rules.heal_in_turns && is_alone => [0.0; 2],
             _ if !rules.heal_partitions => [1.0, 0.0],
             (_, 0) => [4.0, 0.0],
             (0, _) => [0.0, 2.0],

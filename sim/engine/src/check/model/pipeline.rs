@@ -321,17 +321,6 @@ impl Process {
                     self.restart.forget(name);
                     continue;
                 }
-                // One that was heard of and pruned before its verdict looks silent again. The line repeats that of its leave.
-                Record::NotAlive { ref name }
-                    if self.restart.may_remember(name)
-                        && self.members.has_leave_of(name)
-                        && step
-                            .pool
-                            .find(name)
-                            .is_none_or(|id| step.node.member_status(id).is_none()) =>
-                {
-                    continue;
-                }
                 _ => {
                     return Err(Stop::broken(format!(
                         "writes {line:?} to its snapshot without a reason"

@@ -93,8 +93,8 @@ impl Checker {
                     truth.name(client)
                 ));
             }
-            CertificateFact::Signed { client, began, applied, .. } => {
-                let revoked_at = self.clients.get(&client)?.revoked_at?;
+            CertificateFact::Signed { client, began, applied, has_own_token, .. } => {
+                let revoked_at = self.clients.get(&client)?.revoked_at.filter(|_| has_own_token)?;
                 let is_known =
                     applied >= revoked_at && truth.is_current(node) && truth.is_in_history(began);
                 let client = truth.name(client);

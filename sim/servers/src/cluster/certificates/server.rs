@@ -126,9 +126,10 @@ impl Cluster {
         let has_proper_names = node == own.node
             && matches!(&signing.names.uris[..], [only] if only.starts_with(&uri))
             && signing.names.hosts == ["localhost"];
+        let has_own_token = signing.token == crate::cluster::own_tokens::secret(client, None);
         self.emit_certificate(
             server,
-            CertificateFact::Signed { client, began, applied, has_proper_names },
+            CertificateFact::Signed { client, began, applied, has_proper_names, has_own_token },
         );
         let from = self.hosts[server as usize].wall_clock.at(self.facts.now);
         let lifetime = Duration::from_nanos(self.plan.guards.certificate_lifetime.unwrap_or(0));
