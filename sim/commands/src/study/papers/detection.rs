@@ -225,7 +225,7 @@ fn everybody(sheet: &mut Sheet, measured: &[Measured]) {
         "Times are seconds after the kill. For comparison, bytevader/kinship measured real memberlist at N = 100, over \
          30 kills with 2 ms of delay and 1 % loss: p50 9.857, p99 11.980, all survivors p50 10.020, first to last 0.38 \
          in the median and 0.52 at most. That is 1.02 times the floor, because its probes have network delay and these \
-         do not. `reports/validation/first-to-last.md` has measurements of Debian's serf processes.",
+         do not. `reports/validation/README.md` has measurements of Debian's serf processes.",
     );
     sheet.say(
         "First to last is the time between the first and the last survivor's verdict. The dead message races with the \
