@@ -17,8 +17,8 @@ const ELECTIONS: u64 = 10;
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     had_learners: bool,
-    /// The servers whose removal an operator has asked for, until it happens.
-    removals: Vec<NodeIndex>,
+    /// The servers whose removal an operator has asked for, and when. Autopilot may replace one while that request waits for a leader.
+    removals: Vec<(NodeIndex, Nanos)>,
     silent: replacement::Silent,
     /// The ticks so far in a row at which the configuration was wrong: when they began, and the leader's gossip then.
     wrong: Option<(Nanos, Vec<Option<MemberStatus>>)>,
@@ -76,12 +76,12 @@ fn pending(
 impl ClusterChecker for Checker {
     fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         self.silent.observe(moment, fact, truth, finding);
-        self.removals.extend(matches!(fact, ServerFact::RemovalAsked).then_some(moment.node));
+        self.removals
+            .extend(matches!(fact, ServerFact::RemovalAsked).then_some((moment.node, moment.at)));
         let ServerFact::Membership { voters, learners } = fact else { return };
         let had_learners = std::mem::replace(&mut self.had_learners, !learners.is_empty());
         let Some(before) = truth.membership.history().nth(1) else { return };
-        let is_gone = |it: &mut NodeIndex| before.contains(it) && !voters.contains(it);
-        let asked = Vec::from_iter(self.removals.extract_if(.., is_gone));
+        let asked = Vec::from_iter(self.removals.iter().map(|it| it.0));
         finding.exercise();
         // A learner replaces a silent voter, which goes first.
         if had_learners || !learners.is_empty() || voters.len() >= before.len() {
@@ -110,6 +110,8 @@ impl ClusterChecker for Checker {
         else {
             return;
         };
+        // By then the leader has carried a request out or refused it.
+        self.removals.retain(|it| at <= led.max(it.1).saturating_add(truth.deadline(ELECTIONS)));
         if !self.had_learners {
             self.silent.survey(at - led, truth);
         }
