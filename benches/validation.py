@@ -51,27 +51,39 @@ TOLERANCE = 0.15
 Figure = dict[str, Any]
 
 
+def stored(summary: Path) -> dict[str, Figure] | None:
+    """Returns the figures of a finished, conclusive run."""
+    try:
+        result = json.loads(summary.read_text())
+    except (FileNotFoundError, json.JSONDecodeError):
+        return None
+    runs = result["real"]["runs"]
+    # A missed expectation is a measurement: Serf's rules miss some by design.
+    if any(it["fail"] for it in result["invariants"]) or any(run["exits"] for run in runs):
+        sys.exit(f"an invariant was violated, or an agent exited: see {summary.parent}")
+    if any(run["inconclusive"] for run in runs):
+        return None
+    return {figure["figure"]: figure for figure in result["real"]["figures"]}
+
+
 def measure(sim: Path, scenario: str, program: Path, out: Path) -> dict[str, Figure]:
     """Returns the figures of one conclusive run. A result that `out` already holds is used again."""
-    summary = out / f"{scenario}-real/summary.json"
+    summary, log = out / f"{scenario}-real/summary.json", out / f"{scenario}.txt"
     file_name = FILES / f"{scenario}.toml"
     source = str(file_name) if file_name.exists() else scenario
-    for attempt in range(ATTEMPTS + 1):
-        if summary.exists():
-            real = json.loads(summary.read_text())["real"]
-            if not any(run["inconclusive"] for run in real["runs"]):
-                return {figure["figure"]: figure for figure in real["figures"]}
-        if attempt == ATTEMPTS:
-            break
+    attempts = 0
+    while (figures := stored(summary)) is None:
+        if attempts == ATTEMPTS:
+            sys.exit(f"{scenario} on {program} stays inconclusive: lower --at-once")
+        attempts += 1
         out.mkdir(parents=True, exist_ok=True)
-        log = out / f"{scenario}.txt"
         with log.open("w") as file:
             command = [str(sim), "run", source, "--real", str(program), "--out", str(out)]
             status = subprocess.run(command, stdout=file, stderr=file, check=False).returncode
         print(f"{scenario} on {program}: exit status {status}", file=sys.stderr)
         if status not in (0, 1, INCONCLUSIVE):
             sys.exit(f"{scenario} did not run on {program}: see {log}")
-    sys.exit(f"{scenario} on {program} stays inconclusive: lower --at-once")
+    return figures
 
 
 def number(value: float | None, unit: str) -> str:
@@ -102,20 +114,28 @@ def main() -> None:
     if unknown := set(args.scenarios) - set(known):
         parser.error(f"{', '.join(sorted(unknown))}: choose from {', '.join(known)}")
     chosen = [name for name in known if name in (args.scenarios or known)]
-    sim = args.programs / "sim"
-    with ThreadPoolExecutor(args.at_once) as pool:
-        own, peer = {}, {}
-        for name in chosen:
-            program = args.programs / ("serf" if name in GOSSIP else "consul")
-            own[name] = pool.submit(measure, sim, name, program, args.out / "uwasa")
-            if name in GOSSIP:
-                peer[name] = pool.submit(measure, sim, name, args.peer, args.out / "peer")
+    if args.at_once < 1:
+        parser.error(f"--at-once {args.at_once}: give at least 1")
+    programs, other_serf = args.programs.absolute(), args.peer.absolute()
+    sim = programs / "sim"
+    jobs = {(name, "uwasa"): programs / ("serf" if name in GOSSIP else "consul") for name in chosen}
+    jobs |= {(name, "peer"): other_serf for name in chosen if name in GOSSIP}
+    for program in {sim, *jobs.values()}:
+        if not program.is_file():
+            parser.error(f"{program} does not exist: build or install it, or give --programs or --peer")
+    pool = ThreadPoolExecutor(args.at_once)
+    try:
+        runs = {key: pool.submit(measure, sim, key[0], it, args.out / key[1]) for key, it in jobs.items()}
+        results = {key: run.result() for key, run in runs.items()}
+    finally:
+        # After Ctrl-C or a failure, the runs that wait must not start.
+        pool.shutdown(cancel_futures=True)
     print("| scenario | figure | simulator | Uwasa | simulator, Serf's rules | HashiCorp's `serf` |")
     print("|---|---|--:|--:|--:|--:|")
     for name in chosen:
         for label in known[name]:
-            figure = own[name].result()[label]
-            other = peer[name].result()[label] if name in peer else None
+            figure = results[name, "uwasa"][label]
+            other = results[name, "peer"][label] if name in GOSSIP else None
             unit = f", {figure['unit']}" if figure["unit"] else ""
             print(f"| `{name}` | {label}{unit} | {cells(figure)} | {cells(other)} |")
 

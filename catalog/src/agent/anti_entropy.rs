@@ -270,8 +270,9 @@ impl Agent {
         let pushed = self.anti_entropy.pushes.take();
         let is_calm =
             !self.local.has_changes() && pushed.is_empty() && self.anti_entropy.blocked.is_empty();
-        self.mark_for_verification();
+        // In this order, or the second comparison would count as a change and ask for a third.
         self.note_old_rows(&store);
+        self.mark_for_verification();
         self.anti_entropy.withdrawals.release(&mut self.local);
         let Some(round) = &mut self.anti_entropy.round else { return };
         let store = round.rows.take().unwrap_or(store);

@@ -19,7 +19,7 @@ use crate::server::{self, Failed, Request};
 use crate::store::restore::Step;
 use crate::store::{Applied, Store, Topic, Watched};
 
-/// How long a request waits for Raft at least. A short `rpc_hold_timeout` limits the wait for a leader, not that for slow disks.
+/// How long a write waits for Raft at least. A short `rpc_hold_timeout` limits the wait for a leader, not that for slow disks.
 const COMMIT_TIMEOUT_MIN: u64 = 7 * SECOND;
 
 impl Agent {
@@ -143,11 +143,8 @@ impl Agent {
     /// Submits a request to this agent's server.
     pub(super) fn ask(&mut self, mut task: Box<Task>, request: Request, wait: Wait) {
         self.tell_server(server::Input::Request(task.next_number(), request));
-        self.park(task, wait, self.commit_deadline());
-    }
-
-    fn commit_deadline(&self) -> Instant {
-        self.now.plus_nanos(self.hold().max(COMMIT_TIMEOUT_MIN))
+        let least = if matches!(wait, Wait::Barrier) { 0 } else { COMMIT_TIMEOUT_MIN };
+        self.park(task, wait, self.now.plus_nanos(self.hold().max(least)));
     }
 
     pub(super) fn on_answer(&mut self, number: u64, result: Result<Answer, Failed>) {
@@ -195,7 +192,7 @@ impl Agent {
             (Wait::Order(None), Ok(_)) => self.read(task, Consistency::Leader),
             (Wait::Barrier, Ok(Answer::Index(index))) if index > self.view.store.index() => {
                 self.tasks.barriers.insert((index, task.id));
-                self.park(task, Wait::Index(index), self.commit_deadline());
+                self.park(task, Wait::Index(index), self.now.plus_nanos(self.hold()));
             }
             (Wait::Barrier, Ok(Answer::Index(_))) => self.after_barrier(task),
             _ => self.on_failure(task, Failed::Unknown),

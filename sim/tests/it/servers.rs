@@ -193,3 +193,17 @@ fn wrong_servers_are_explained() {
     assert!(with("reconfigure = 'host4'\nserver = true").contains("set `servers.spare` to 1"));
     assert!(with("roll_back_disk = 'host1'\nfor = '30s'").ends_with("or raise `duration`"));
 }
+
+#[test]
+fn a_second_comparison_of_a_client_does_not_ask_for_a_third() {
+    // Full syncs every three seconds, instead of every minute, would quadruple the traffic.
+    let idle = scenario(
+        "nodes = 4
+        servers = 3
+        duration = '600s'
+        service = [{ name = 'web', check = false }]
+        expect = [{ figure = { name = 'rpc_bytes_per_second', at_most = 150 } }]",
+    );
+    let verdicts = go(&idle, 1).0.verdicts;
+    assert!(verdicts.len() == 1 && verdicts[0].held, "{verdicts:?}");
+}
