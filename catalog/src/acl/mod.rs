@@ -8,6 +8,7 @@ mod login;
 pub(crate) mod names;
 mod object;
 mod parse;
+pub(crate) mod read_only;
 mod reserved;
 mod right;
 mod rule_set;

@@ -271,7 +271,7 @@ impl Agent {
         let is_calm =
             !self.local.has_changes() && pushed.is_empty() && self.anti_entropy.blocked.is_empty();
         // In this order, or the second comparison would count as a change and ask for a third.
-        self.note_old_rows(&store);
+        self.note_old_rows();
         self.mark_for_verification();
         self.anti_entropy.withdrawals.release(&mut self.local);
         let Some(round) = &mut self.anti_entropy.round else { return };
@@ -526,10 +526,10 @@ impl Agent {
     }
 
     /// A client's first round after an outage is a full one, and the server that answers it may have been cut off too.
-    fn note_old_rows(&mut self, rows: &Store) {
+    fn note_old_rows(&mut self) {
         let is_full = self.anti_entropy.round.as_ref().is_some_and(|it| it.is_full);
         let may_be_old = !self.reaches_leader() || !self.is_server() && is_full;
-        if may_be_old && rows.index() > 0 && self.local.has_changes() {
+        if may_be_old && self.local.has_changes() {
             self.anti_entropy.has_compared_old_rows = true;
             self.timers.advance(Timer::VerifyAll, self.now.plus_nanos(VERIFY_DELAY));
         }

@@ -235,14 +235,14 @@ impl Node {
             Input::Stream { id, event } => self.on_stream(id, event, &mut turn),
             Input::Command { op, command } => self.on_command(op, command, &mut turn),
         }
-        if self.members_len() > members {
-            self.note_heard_members(turn.pool);
-        }
         self.settle(&mut turn);
         while is_timeout && self.deadline().is_some_and(|(at, _)| at <= self.now) {
             // An eager round. Drivers rely on nothing being due after a timeout.
             self.on_timeout(&mut turn);
             self.settle(&mut turn);
+        }
+        if self.members_len() > members {
+            self.note_heard_members(turn.pool);
         }
         cx.out.return_scratch(scratch);
     }

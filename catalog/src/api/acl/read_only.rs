@@ -1,4 +1,4 @@
-//! The policy `builtin/global-read-only`.
+//! When the policy `builtin/global-read-only` is stored.
 //!
 //! The leader stores it as an ordinary policy when a write first names it. Servers and secondary datacenters of every version
 //! then treat it alike, and the state of a cluster that does not use it stays as it is.
@@ -6,26 +6,14 @@
 use std::sync::LazyLock;
 
 use super::{AclMutation, AclWrite, Reference, TokenDraft};
-use crate::acl::{GLOBAL_READ_ONLY, Level, Object, Policy, Resource, Rule};
+pub(super) use crate::acl::read_only::NAME;
+use crate::acl::read_only::POLICY;
+use crate::acl::{GLOBAL_READ_ONLY, Object, Policy};
 use crate::entry::AclChange;
 use crate::store::{AclRow, Acls};
 
-pub(super) const NAME: &str = "builtin/global-read-only";
-
-static ROW: LazyLock<AclRow<Policy>> = LazyLock::new(|| {
-    let rule = |(resource, _): &(Resource, _)| {
-        let level = if *resource == Resource::Key { Level::List } else { Level::Read };
-        format!("{}\n", Rule::all(*resource, level))
-    };
-    let object = Policy {
-        id: GLOBAL_READ_ONLY,
-        name: NAME.to_owned(),
-        description: "Builtin Policy that grants read access to everything".to_owned(),
-        rules: Resource::ALL.iter().map(rule).collect(),
-        ..Policy::default()
-    };
-    AclRow { object, create_index: 1, modify_index: 1 }
-});
+static ROW: LazyLock<AclRow<Policy>> =
+    LazyLock::new(|| AclRow { object: POLICY.clone(), create_index: 1, modify_index: 1 });
 
 /// The policy, if this names it and it is not stored yet.
 pub(super) fn unstored(acls: &Acls, reference: &Reference) -> Option<&'static AclRow<Policy>> {

@@ -16,8 +16,8 @@ use uuid::Uuid;
 use super::Store;
 use super::weight::Table;
 use crate::acl::{
-    ANONYMOUS, ANONYMOUS_SECRET, AuthMethod, BindingRule, DefaultPolicy, Grants, Identity, Kind,
-    Object, Policy, Role, Secret, Subject, Token,
+    ANONYMOUS, ANONYMOUS_SECRET, AuthMethod, BindingRule, DefaultPolicy, GLOBAL_READ_ONLY, Grants,
+    Identity, Kind, Object, Policy, Role, Secret, Subject, Token, read_only,
 };
 pub(crate) use visible::Scope;
 
@@ -202,8 +202,12 @@ impl Acls {
         let roles = token.grants.roles.iter().filter_map(|id| self.roles.get(*id));
         let mut sets = smallvec::SmallVec::new();
         for grants in roles.map(|row| &row.object.grants).chain([&token.grants]) {
-            let policies = grants.policies.iter().filter_map(|id| self.policies.get(*id));
-            sets.extend(policies.filter_map(|row| row.object.rule_set(datacenter)));
+            let policies = grants.policies.iter().filter_map(|id| {
+                // A restore may remove the built-in policy just before a write that links it is applied.
+                let built_in = || (*id == GLOBAL_READ_ONLY).then(|| &*read_only::POLICY);
+                self.policies.get(*id).map(|row| &row.object).or_else(built_in)
+            });
+            sets.extend(policies.filter_map(|it| it.rule_set(datacenter)));
             sets.extend(grants.identities(datacenter));
         }
         Identity { subject: Subject::Token(token.accessor), sets, default, expires: token.expires }
@@ -347,6 +351,23 @@ impl Store {
     pub(super) fn acls_loaded_at(&mut self, index: u64) {
         if let Some(acls) = self.acls.as_mut().map(Arc::make_mut) {
             (acls.index, acls.rules_index) = (index, index);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::acl::{Authorizer, Resource};
+
+    #[test]
+    fn a_link_keeps_its_rules_when_a_restore_has_removed_the_stored_policy() {
+        let mut token = Token::default();
+        token.grants.policies.push(GLOBAL_READ_ONLY);
+        for default in [DefaultPolicy::Allow, DefaultPolicy::Deny] {
+            let caller = Authorizer::from(Store::default().acls().identity(&token, "dc1", default));
+            assert!(caller.allows(Resource::Service.read("web")));
+            assert!(!caller.allows(Resource::Service.write("web")));
         }
     }
 }
