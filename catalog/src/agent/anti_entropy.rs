@@ -525,10 +525,10 @@ impl Agent {
         self.view.status.leader.is_some() || !self.is_server() && self.links.has_leader(self.now)
     }
 
-    /// A client's first round after an outage is a full one, and the server that answers it may have been cut off too.
+    /// The first round after an outage is a full one, and the server whose rows it reads may not have caught up yet.
     fn note_old_rows(&mut self) {
         let is_full = self.anti_entropy.round.as_ref().is_some_and(|it| it.is_full);
-        let may_be_old = !self.reaches_leader() || !self.is_server() && is_full;
+        let may_be_old = !self.reaches_leader() || is_full && !self.is_leader();
         if may_be_old && self.local.has_changes() {
             self.anti_entropy.has_compared_old_rows = true;
             self.timers.advance(Timer::VerifyAll, self.now.plus_nanos(VERIFY_DELAY));
