@@ -1,7 +1,8 @@
-//! One kind of chart for all figures: curves and bands over two axes, with a legend in the emptiest corner.
+//! One kind of chart for all figures: curves and bands over two axes, with a legend.
 
 mod heat;
 mod lanes;
+mod legend;
 
 use uwasa_sim_base::count;
 
@@ -9,6 +10,7 @@ use super::axis::Axis;
 use super::canvas::{Align, Brush, Color, DrawError, Paint};
 pub use heat::{Heat, Shade};
 pub(super) use lanes::{Area, Bar, Fill, Lane, Lanes};
+use legend::Legend;
 
 /// Okabe and Ito's colours, which stay apart for colour-blind eyes.
 pub(super) const BLUE: Color = Color(0x00, 0x72, 0xB2);
@@ -36,12 +38,9 @@ const LABEL_LINE_ALONE: f64 = 26.0;
 const FLAG_NAME: f64 = 330.0;
 /// A picture narrower than this has room for half of the numbers, and none for a legend between the curves.
 const NARROW: f64 = 800.0;
-/// Most lines of a legend below the chart.
-const LEGEND_BELOW_MAX: usize = 5;
 const FLAG_ROW: f64 = 26.0;
 const FLAG_ROWS: usize = 3;
 const LEGEND_ROW: f64 = 30.0;
-const LEGEND_SAMPLE: f64 = 46.0;
 
 /// A whole chart. Without a title it begins with its axis: the page has said the rest.
 #[derive(Clone, Debug, Default)]
@@ -192,20 +191,22 @@ impl Paint for Chart {
         let left = EDGE + labels.fold(0.0, f64::max) + 12.0;
         let (flags, rows) = self.flag_rows(brush, left);
         let top = label + 22.0 + if rows > 0.0 { FLAG_ROW * rows + 8.0 } else { 0.0 };
-        let layout = Layout {
+        let mut layout = Layout {
             left,
             right: width - EDGE - 10.0,
             top,
-            bottom: height - 82.0 - self.legend_below(width),
+            bottom: height - 82.0,
             label,
             x: self.x.clone(),
             y: self.y.clone(),
         };
+        let legend = Legend::new(self, brush, &layout);
+        layout.bottom -= legend.height_below();
         self.grid(brush, &layout, &x_ticks, &y_ticks)?;
         draw_flags(brush, &layout, &flags)?;
         self.data(brush, &layout)?;
         let names = self.draw_marks(brush, &layout)?;
-        self.legend(brush, &layout, &names)
+        legend.draw(self, brush, &layout, &names)
     }
 }
 
@@ -315,116 +316,6 @@ impl Chart {
             placed.push(Placed { x: flag.x, until: flag.until, name });
         }
         (placed, count(rows))
-    }
-
-    /// What the legend says: curves, then bands.
-    fn labels(&self) -> Vec<&String> {
-        let labels = self.curves.iter().map(|curve| &curve.label);
-        let all = labels.chain(self.bands.iter().map(|band| &band.label));
-        all.filter(|it| !it.is_empty()).collect()
-    }
-
-    /// Height of the legend below the chart; 0: it stands in the chart.
-    fn legend_below(&self, width: f64) -> f64 {
-        let rows = self.labels().len();
-        let below = width < NARROW && rows <= LEGEND_BELOW_MAX;
-        if below { LEGEND_ROW * count(rows) } else { 0.0 }
-    }
-
-    fn legend(
-        &self,
-        brush: &mut Brush<'_>,
-        layout: &Layout,
-        names: &[Rect],
-    ) -> Result<(), DrawError> {
-        let labels = self.labels();
-        if labels.is_empty() {
-            return Ok(());
-        }
-        let widest = labels.iter().map(|label| brush.face.width(label, TEXT)).fold(0.0, f64::max);
-        let size = (widest + LEGEND_SAMPLE + 38.0, count(labels.len()) * LEGEND_ROW + 14.0);
-        let place = if self.legend_below(brush.width) > 0.0 {
-            Rect { x: EDGE - 12.0, y: layout.bottom + 66.0, width: size.0, height: size.1 }
-        } else {
-            self.emptiest(layout, size, names)
-        };
-        let corner = (place.x + place.width, place.y + place.height);
-        brush.rectangle((place.x, place.y), corner, PAPER, 0.88)?;
-        let mut y = place.y + 7.0 + LEGEND_ROW / 2.0;
-        let (from, to) = (place.x + 12.0, place.x + 12.0 + LEGEND_SAMPLE);
-        // A band belongs to the curve that runs in it, the first.
-        for (index, curve) in self.curves.iter().filter(|it| !it.label.is_empty()).enumerate() {
-            draw_curve(brush, &[(from, y), (to, y)], curve)?;
-            brush.text(&curve.label, (to + 12.0, y + 7.0), Align::Left, TEXT, INK)?;
-            y += LEGEND_ROW;
-            for band in self.bands.iter().filter(|it| index == 0 && !it.label.is_empty()) {
-                brush.rectangle((from, y - 9.0), (to, y + 9.0), band.color, 0.22)?;
-                brush.text(&band.label, (to + 12.0, y + 7.0), Align::Left, TEXT, INK)?;
-                y += LEGEND_ROW;
-            }
-        }
-        Ok(())
-    }
-
-    /// The place with the least in it: corners first, then the sides, then anywhere.
-    fn emptiest(&self, layout: &Layout, (width, height): (f64, f64), names: &[Rect]) -> Rect {
-        let gap = 14.0;
-        let (left, right) = (layout.left + gap, layout.right - gap - width);
-        let (top, bottom) = (layout.top + gap, layout.bottom - gap - height);
-        let middle = f64::midpoint(top, bottom);
-        let corners = [
-            (right, bottom),
-            (right, middle),
-            (left, top),
-            (right, top),
-            (left, middle),
-            (left, bottom),
-        ];
-        let inner = (1..12_u32).flat_map(|column| {
-            [0_u32, 4, 1, 3, 2].map(|row| {
-                let (across, down) = (f64::from(column) / 12.0, f64::from(row) / 4.0);
-                (right - across * (right - left), top + down * (bottom - top))
-            })
-        });
-        let ink = self.ink(layout);
-        let cost = |&(x, y): &(f64, f64)| {
-            let grown = Rect { x: x - 6.0, y: y - 6.0, width: width + 12.0, height: height + 12.0 };
-            let lines = ink.iter().filter(|&&at| grown.holds(at)).count();
-            let words = names.iter().filter(|name| {
-                name.x < grown.x + grown.width
-                    && grown.x < name.x + name.width
-                    && name.y < grown.y + grown.height
-                    && grown.y < name.y + name.height
-            });
-            lines + 100 * words.count()
-        };
-        let (x, y) = corners.into_iter().chain(inner).min_by_key(cost).unwrap_or((right, bottom));
-        Rect { x, y, width, height }
-    }
-
-    /// Places that curves and bands pass, a few pixels apart.
-    fn ink(&self, layout: &Layout) -> Vec<(f64, f64)> {
-        let mut paths: Vec<Vec<(f64, f64)>> =
-            self.curves.iter().map(|curve| layout.path(&curve.points)).collect();
-        for band in &self.bands {
-            paths.push(band.points.iter().map(|&(x, low, _)| layout.place((x, low))).collect());
-            paths.push(band.points.iter().map(|&(x, _, high)| layout.place((x, high))).collect());
-        }
-        for flag in &self.flags {
-            paths.push(vec![layout.place((flag.x, 0.0)), layout.place((flag.x, layout.y.end))]);
-        }
-        let mut ink = Vec::new();
-        for pair in paths.iter().flat_map(|path| path.windows(2)) {
-            let ((x0, y0), (x1, y1)) = (pair[0], pair[1]);
-            let mut done = 0.0;
-            let length = libm::hypot(x1 - x0, y1 - y0);
-            while done <= length {
-                let share = if length > 0.0 { done / length } else { 0.0 };
-                ink.push((x0 + share * (x1 - x0), y0 + share * (y1 - y0)));
-                done += 6.0;
-            }
-        }
-        ink
     }
 }
 
