@@ -1,23 +1,32 @@
 //! Only `platform/` knows the operating system.
 
+use std::collections::BTreeSet;
+
 use crate::assert_none;
 use crate::paths::is_word;
 use crate::sources::{Source, is_test_attribute, production, read};
 
+/// These directories, with all the crates below them.
 const PRODUCT: [&str; 6] = ["core", "catalog", "config", "agent", "consul", "sim"];
 const OS_CRATES: &str = "nix rustix libc procfs sd_notify signal_hook ctrlc sysinfo netdev \
     process_wrap win32job winapi windows windows_service windows_sys";
 
+fn product() -> impl Iterator<Item = &'static Source> {
+    production()
+        .filter(|source| PRODUCT.iter().any(|it| source.path.starts_with(&format!("{it}/"))))
+}
+
 #[test]
 fn product_code_is_the_same_on_every_system() {
-    let is_product = |path: &str| PRODUCT.iter().any(|it| path.starts_with(&format!("{it}/src/")));
-    let sources = production().filter(|source| is_product(&source.path));
-    assert_none("move this to platform/", sources.flat_map(os_uses));
+    assert_none("move this to platform/", product().flat_map(os_uses));
 }
 
 #[test]
 fn product_crates_depend_on_no_system() {
-    let violations = PRODUCT.iter().flat_map(|package| {
+    let packages: BTreeSet<_> =
+        product().filter_map(|source| Some(source.path.split_once("/src/")?.0)).collect();
+    assert!(packages.contains("agent/driver") && packages.contains("sim/engine"), "{packages:?}");
+    let violations = packages.iter().flat_map(|package| {
         let path = format!("{package}/Cargo.toml");
         os_dependencies(&read(&path)).into_iter().map(move |line| format!("{path}: {line}"))
     });

@@ -22,12 +22,12 @@ enum Output {
     Broken(io::Error),
 }
 
-#[cfg(any(unix, windows))]
+#[cfg(not(target_arch = "wasm32"))]
 fn terminal_width() -> Option<usize> {
     uwasa_platform::terminal::size().map(|(_, columns)| columns)
 }
 
-#[cfg(not(any(unix, windows)))]
+#[cfg(target_arch = "wasm32")]
 const fn terminal_width() -> Option<usize> {
     None
 }

@@ -12,7 +12,7 @@ mod paths;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use uwasa_core::command::{Command, Reply};
+use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::Event;
 use uwasa_core::internal::Correction;
 use uwasa_core::pool::NodeId;
@@ -131,6 +131,21 @@ impl Checker {
             judged: None,
             stall: Stall::default(),
         });
+    }
+
+    /// A command has ended: a join, or the sending of an event.
+    fn done(&mut self, moment: Moment, op: u64, result: &Result<Reply, OpError>, stage: Stage<'_>) {
+        let node = moment.node;
+        if self.foreign_joins.remove(&(node, op)) && result.is_ok() {
+            self.open.values_mut().for_each(|sent| _ = sent.outsiders.set(node, true));
+        }
+        if self.joins.remove(&(node, op)) && result.is_ok() {
+            self.raise_floor(node, stage);
+        } else if let (Some((name, payload, coalesces)), Ok(Reply::EventSent { ltime })) =
+            (self.asked.remove(&op), result)
+        {
+            self.sent(moment, (*ltime, name, payload), coalesces, stage);
+        }
     }
 
     /// From now on a process may ignore the events that can have reached its host, except those of its own cluster that it has missed.
@@ -414,18 +429,7 @@ impl GossipChecker for Checker {
                     self.asked.insert(*op, (name.clone(), payload.clone(), coalesces));
                 }
             }
-            Fact::Done { op, result } => {
-                if self.foreign_joins.remove(&(node, *op)) && result.is_ok() {
-                    self.open.values_mut().for_each(|sent| _ = sent.outsiders.set(node, true));
-                }
-                if self.joins.remove(&(node, *op)) && result.is_ok() {
-                    self.raise_floor(node, stage);
-                } else if let (Some((name, payload, coalesces)), Ok(Reply::EventSent { ltime })) =
-                    (self.asked.remove(op), result)
-                {
-                    self.sent(moment, (*ltime, name, payload), coalesces, stage);
-                }
-            }
+            Fact::Done { op, result } => self.done(moment, *op, result, stage),
             Fact::Event(Event::User(event)) => {
                 let id = (event.ltime, event.name.clone(), event.payload.clone());
                 self.open.get_mut(&id).into_iter().for_each(|sent| sent.forget(node));
