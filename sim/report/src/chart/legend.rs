@@ -64,7 +64,7 @@ impl<'c> Legend<'c> {
 
     fn hides_data(&self, chart: &Chart, layout: &Layout) -> bool {
         let place = chart.emptiest(layout, self.size_in_chart(), &[]);
-        ink(&chart.data_paths(layout)).into_iter().any(|at| place.holds(at))
+        points_along(&chart.data_paths(layout)).into_iter().any(|at| place.holds(at))
     }
 
     /// `names` are the labels in the chart, which the legend avoids.
@@ -122,11 +122,7 @@ impl Chart {
                 (right - across * (right - left), top + down * (bottom - top))
             })
         });
-        let mut paths = self.data_paths(layout);
-        for flag in &self.flags {
-            paths.push(vec![layout.place((flag.x, 0.0)), layout.place((flag.x, layout.y.end))]);
-        }
-        let ink = ink(&paths);
+        let ink = self.ink(layout);
         let cost = |&(x, y): &(f64, f64)| {
             let grown = Rect { x: x - 6.0, y: y - 6.0, width: width + 12.0, height: height + 12.0 };
             let lines = ink.iter().filter(|&&at| grown.holds(at)).count();
@@ -142,6 +138,15 @@ impl Chart {
         Rect { x, y, width, height }
     }
 
+    /// Places that curves, bands and flags pass.
+    pub(super) fn ink(&self, layout: &Layout) -> Vec<(f64, f64)> {
+        let mut paths = self.data_paths(layout);
+        for flag in &self.flags {
+            paths.push(vec![layout.place((flag.x, 0.0)), layout.place((flag.x, layout.y.end))]);
+        }
+        points_along(&paths)
+    }
+
     /// The curves and the edges of the bands, in pixels.
     fn data_paths(&self, layout: &Layout) -> Vec<Vec<(f64, f64)>> {
         let mut paths: Vec<_> =
@@ -155,7 +160,7 @@ impl Chart {
 }
 
 /// Points along the paths, a few pixels apart.
-fn ink(paths: &[Vec<(f64, f64)>]) -> Vec<(f64, f64)> {
+fn points_along(paths: &[Vec<(f64, f64)>]) -> Vec<(f64, f64)> {
     let mut ink = Vec::new();
     for pair in paths.iter().flat_map(|path| path.windows(2)) {
         let ((x0, y0), (x1, y1)) = (pair[0], pair[1]);
