@@ -25,10 +25,6 @@ fn votes(view: &View) -> Vec<(bool, u32, u32)> {
 /// An agent takes our name and joins through us. Both ask the others, who know us: we stay, it shuts down.
 #[test]
 fn an_agent_under_our_name_shuts_down() {
-    thrice(an_agent_under_our_name_shuts_down_once);
-}
-
-fn an_agent_under_our_name_shuts_down_once() {
     let Some(lab) = Lab::open(38, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let setup = Setup { name: Some(US), join: Some(us.addr), ..Setup::default() };
@@ -50,10 +46,6 @@ fn an_agent_under_our_name_shuts_down_once() {
 /// Nobody else can vote: under Serf's rules we and the agent of our name both shut down.
 #[test]
 fn without_voters_both_shut_down() {
-    thrice(without_voters_both_shut_down_once);
-}
-
-fn without_voters_both_shut_down_once() {
     let Some(lab) = Lab::open(39, PLAIN) else { return };
     let us = lab.us_like_serf();
     let setup = Setup { name: Some(US), join: Some(us.addr), ..Setup::default() };
@@ -67,10 +59,6 @@ fn without_voters_both_shut_down_once() {
 /// Nobody else can vote, and the agent of our name shuts down: we see that in time, and stay.
 #[test]
 fn without_voters_we_stay() {
-    thrice(without_voters_we_stay_once);
-}
-
-fn without_voters_we_stay_once() {
     let Some(lab) = Lab::open(53, PLAIN) else { return };
     let us = lab.us();
     let setup = Setup { name: Some(US), join: Some(us.addr), ..Setup::default() };
@@ -88,10 +76,6 @@ fn without_voters_we_stay_once() {
 /// Without the vote we stay, whoever else carries our name; the agent still votes about itself.
 #[test]
 fn we_stay_without_the_vote() {
-    thrice(we_stay_without_the_vote_once);
-}
-
-fn we_stay_without_the_vote_once() {
     let Some(lab) = Lab::open(40, PLAIN) else { return };
     let us = lab.us_with(Options { name_conflict_resolution: false, ..lab.options() });
     let setup = Setup { name: Some(US), join: Some(us.addr), ..Setup::default() };

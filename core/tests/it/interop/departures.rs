@@ -12,8 +12,7 @@ fn force_out(us: &Driver, name: &str, prune: bool) {
 
 /// Three members, of which agent 2 was killed and is failed for the other two.
 fn trio_with_a_failed_agent(lab: &Lab) -> (Driver, [Agent; 2]) {
-    // Some transmissions go to the dead; enough must be left.
-    let (us, [first, second]) = lab.trio_with(Options { retransmit_mult: 10, ..lab.options() });
+    let (us, [first, second]) = lab.trio();
     second.process.kill();
     wait_for_us(&us, "we see the killed agent fail", |view| {
         view.status(&second.name) == Some(MemberStatus::Failed)
@@ -54,10 +53,6 @@ fn has_turned(view: &View, name: &str, to: MemberStatus) -> bool {
 /// A failed agent that we force out has left, for us and for the other agent, and both report it once.
 #[test]
 fn we_force_a_failed_agent_out() {
-    thrice(we_force_a_failed_agent_out_once);
-}
-
-fn we_force_a_failed_agent_out_once() {
     let Some(lab) = Lab::open(21, PLAIN) else { return };
     let (us, [first, second]) = trio_with_a_failed_agent(&lab);
     force_out(&us, &second.name, false);
@@ -71,14 +66,9 @@ fn we_force_a_failed_agent_out_once() {
 /// The same the other way round.
 #[test]
 fn an_agent_forces_a_failed_agent_out() {
-    thrice(an_agent_forces_a_failed_agent_out_once);
-}
-
-fn an_agent_forces_a_failed_agent_out_once() {
     let Some(lab) = Lab::open(22, PLAIN) else { return };
     let (us, [first, second]) = trio_with_a_failed_agent(&lab);
-    first.must("force-leave", &[&second.name]);
-    wait_for_us(&us, "we hear of it", |view| view.status(&second.name) == Some(MemberStatus::Left));
+    force_out_at(&first, &second.name, false, &us);
     assert_story(&us, &first, &second, &["Join", "Failed", "Leave"]);
     assert_counted(&us, &first, 3, 1);
 }
@@ -86,10 +76,6 @@ fn an_agent_forces_a_failed_agent_out_once() {
 /// A failed agent that we prune is erased here and there, after its leave was reported. It can come back.
 #[test]
 fn we_prune_a_failed_agent() {
-    thrice(we_prune_a_failed_agent_once);
-}
-
-fn we_prune_a_failed_agent_once() {
     let Some(lab) = Lab::open(23, PLAIN) else { return };
     let (us, [first, second]) = trio_with_a_failed_agent(&lab);
     force_out(&us, &second.name, true);
@@ -109,15 +95,11 @@ fn we_prune_a_failed_agent_once() {
 /// The same the other way round, from a member that was forced out before.
 #[test]
 fn an_agent_prunes_an_agent_that_left() {
-    thrice(an_agent_prunes_an_agent_that_left_once);
-}
-
-fn an_agent_prunes_an_agent_that_left_once() {
     let Some(lab) = Lab::open(24, PLAIN) else { return };
     let (us, [first, second]) = trio_with_a_failed_agent(&lab);
     force_out(&us, &second.name, false);
     wait_for_status(&first, &second.name, "left");
-    prune_at(&first, &second.name, &us);
+    force_out_at(&first, &second.name, true, &us);
     let story = ["Join", "Failed", "Leave", "Reap"];
     assert_story(&us, &first, &second, &story);
     assert_counted(&us, &first, 2, 0);
@@ -132,10 +114,6 @@ fn an_agent_prunes_an_agent_that_left_once() {
 /// Nobody reports anything.
 #[test]
 fn the_living_refute_a_forced_leave() {
-    thrice(the_living_refute_a_forced_leave_once);
-}
-
-fn the_living_refute_a_forced_leave_once() {
     let Some(lab) = Lab::open(25, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     force_out(&us, &second.name, false);
@@ -161,10 +139,6 @@ fn the_living_refute_a_forced_leave_once() {
 /// tell it or an agent does. Then it comes back: it refutes the old leave that everybody keeps.
 #[test]
 fn newcomers_are_not_told_of_departures() {
-    thrice(newcomers_are_not_told_of_departures_once);
-}
-
-fn newcomers_are_not_told_of_departures_once() {
     let Some(lab) = Lab::open(26, PLAIN) else { return };
     let first = lab.agent(1, None);
     let second = lab.agent(2, Some(&first));
@@ -191,10 +165,6 @@ fn newcomers_are_not_told_of_departures_once() {
 /// While we hear nothing an agent leaves: we take it for failed. The next exchange tells us better.
 #[test]
 fn we_learn_of_a_leave_by_exchange() {
-    thrice(we_learn_of_a_leave_by_exchange_once);
-}
-
-fn we_learn_of_a_leave_by_exchange_once() {
     let Some(lab) = Lab::open(27, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     us.faults.all.store(true, Ordering::SeqCst);
@@ -215,10 +185,6 @@ fn we_learn_of_a_leave_by_exchange_once() {
 /// The same for an agent that takes another one for failed: that one came back to us and left, and we tell it.
 #[test]
 fn an_agent_learns_of_a_leave_by_our_exchange() {
-    thrice(an_agent_learns_of_a_leave_by_our_exchange_once);
-}
-
-fn an_agent_learns_of_a_leave_by_our_exchange_once() {
     let Some(lab) = Lab::open(28, PLAIN) else { return };
     let first = lab.agent(1, None);
     let second = lab.agent(2, Some(&first));
@@ -248,10 +214,6 @@ fn an_agent_learns_of_a_leave_by_our_exchange_once() {
 /// refutation and erases the record. We take the refutation in during our wait, and keep the record.
 #[test]
 fn we_keep_a_pruned_agent_that_is_alive() {
-    thrice(we_keep_a_pruned_agent_that_is_alive_once);
-}
-
-fn we_keep_a_pruned_agent_that_is_alive_once() {
     let Some(lab) = Lab::open(52, PLAIN) else { return };
     let wait = Duration::from_secs(2);
     let options = Options { broadcast_timeout: wait, ..lab.options() };

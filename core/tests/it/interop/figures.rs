@@ -6,7 +6,7 @@ use super::*;
 
 /// The estimate of `serf rtt` in milliseconds, once the agent has one.
 fn rtt(agent: &Agent, nodes: &[&str]) -> Option<f64> {
-    let output = agent.serf("rtt", nodes);
+    let output = agent.read("rtt", nodes);
     let text = String::from_utf8(output.stdout).expect("text");
     text.split_once(" rtt: ")?.1.split_once(" ms")?.0.parse().ok()
 }
@@ -14,10 +14,6 @@ fn rtt(agent: &Agent, nodes: &[&str]) -> Option<f64> {
 /// Each side takes the other's coordinates from its acks and estimates the time between them.
 #[test]
 fn coordinates_are_exchanged_with_acks() {
-    thrice(coordinates_are_exchanged_with_acks_once);
-}
-
-fn coordinates_are_exchanged_with_acks_once() {
     let Some(lab) = Lab::open(41, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     for agent in [&first, &second] {
@@ -45,10 +41,6 @@ fn coordinates_are_exchanged_with_acks_once() {
 /// Without coordinates our acks carry none: an agent has no estimate, and complains about nothing.
 #[test]
 fn without_coordinates_there_is_no_estimate() {
-    thrice(without_coordinates_there_is_no_estimate_once);
-}
-
-fn without_coordinates_there_is_no_estimate_once() {
     let Some(lab) = Lab::open(42, PLAIN) else { return };
     let (us, [first, second]) = lab.trio_with(Options { coordinates: false, ..lab.options() });
     wait_for("an estimate between the agents", || rtt(&first, &[&second.name]));
@@ -65,10 +57,6 @@ fn without_coordinates_there_is_no_estimate_once() {
 /// A pruned member's coordinate is forgotten on both sides.
 #[test]
 fn a_pruned_members_coordinate_is_forgotten() {
-    thrice(a_pruned_members_coordinate_is_forgotten_once);
-}
-
-fn a_pruned_members_coordinate_is_forgotten_once() {
     let Some(lab) = Lab::open(43, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     wait_for("an estimate of the agent", || rtt(&first, &[&second.name]));
@@ -78,7 +66,7 @@ fn a_pruned_members_coordinate_is_forgotten_once() {
     wait_for_us(&us, "we see it fail", |view| {
         view.status(&second.name) == Some(MemberStatus::Failed)
     });
-    prune_at(&first, &second.name, &us);
+    force_out_at(&first, &second.name, true, &us);
     assert!(!us.look().coordinates.contains_key(&second.name));
     assert_eq!(rtt(&first, &[&second.name]), None);
 }
@@ -120,10 +108,6 @@ fn wait_for_same_figures(us: &Driver, agent: &Agent) {
 /// after ours.
 #[test]
 fn lamport_clocks_follow_each_other() {
-    thrice(lamport_clocks_follow_each_other_once);
-}
-
-fn lamport_clocks_follow_each_other_once() {
     const EVENTS: u64 = 12;
     let Some(lab) = Lab::open(44, PLAIN) else { return };
     let (us, agents) = lab.trio();
@@ -143,6 +127,7 @@ fn lamport_clocks_follow_each_other_once() {
     for _ in 0..3 {
         first.must("query", &["-timeout=100ms", "tick"]);
     }
+    wait_for_us(&us, "the agent's queries", |view| view.info.query_time == 4);
     let query = Command::Query(uwasa_core::command::QueryParams {
         name: "tick".into(),
         ..Default::default()
@@ -157,10 +142,6 @@ fn lamport_clocks_follow_each_other_once() {
 /// Clocks travel with exchanges, too: newcomers start from the cluster's time, ours and an agent alike.
 #[test]
 fn newcomers_take_over_the_clocks() {
-    thrice(newcomers_take_over_the_clocks_once);
-}
-
-fn newcomers_take_over_the_clocks_once() {
     let Some(lab) = Lab::open(45, PLAIN) else { return };
     let first = lab.agent(1, None);
     for _ in 0..5 {
@@ -169,6 +150,10 @@ fn newcomers_take_over_the_clocks_once() {
     }
     let us = lab.us();
     join(&us, &first);
+    // An agent delivers an old event that gossip brings before it has read the reply to its join.
+    wait_for("the early events are no longer gossiped", || {
+        first.info("event_queue") == Some(0) && us.look().info.event_queue == 0
+    });
     let second = lab.agent_at(2, Some(us.addr));
     wait_for_full_house(&us, &[&first, &second]);
     assert_eq!(wait_for_one_time(&us, &[&first, &second]), (6, 6));

@@ -4,9 +4,17 @@
 //! The agents are Debian's binary, used as a black box. Without it every test here is skipped with one line, unless
 //! `UWASA_REQUIRE_PEER=1` demands it.
 //!
-//! Real time and the protocol's own chances are part of these tests: the agents' profile sends a message twice and then
-//! never again, so that a busy machine misses an intent, a query or a prune now and then, and the agents among
-//! themselves do too. A test that fails is therefore run again in a new cluster, at most twice, and says so.
+//! These tests run in real time, and gossip picks its targets at random, so every copy of a message may go to the wrong
+//! member. Each test runs once all the same, because a second run would also hide a bug that strikes only now and then.
+//! It is the messages that are repeated:
+//!
+//! - The agents use the `lan` profile, which sends each message four times. The `local` profile sends it only twice,
+//!   and no push/pull makes up for a missed query, or for a leave intent that arrives after the departure.
+//! - Our node sends each message ten times, and so passes on to every agent what it has received.
+//! - A dead member uses up copies too, so a test repeats a forced leave until it has arrived (see [`force_out_at`]).
+//!
+//! Before a step that depends on an earlier message, a test waits until that message has arrived. The tests take turns
+//! to start and to poll their agents, so that their own load does not make members miss probes.
 #![expect(
     clippy::disallowed_methods,
     reason = "the core itself never touches sockets, threads, clocks or the environment; this driver must"
@@ -23,7 +31,6 @@ mod returns;
 mod snapshots;
 mod tags;
 
-use std::io::Write as _;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -42,22 +49,8 @@ use uwasa_testkit::wait::{poll, wait_for};
 use driver::{Driver, Told, View};
 use peer::{Agent, Network, Setup, bind_again, complaints, delivery, handled, is_installed};
 
-/// How long we wait before we say something again.
+/// How long a test waits for a message before it has the message sent again.
 const PATIENCE: Duration = Duration::from_secs(3);
-
-/// Runs a test until it passes, three times at most.
-fn thrice(test: fn()) {
-    for run in 1..3 {
-        if std::panic::catch_unwind(test).is_ok() {
-            return;
-        }
-        let _ = writeln!(
-            std::io::stderr(),
-            "run {run} failed, as shown above: once more in a new cluster"
-        );
-    }
-    test();
-}
 
 const US: &str = "uwasa";
 /// Our host number; agents count from 1.
@@ -108,6 +101,14 @@ impl Lab {
         Options {
             compression: self.variant.our_compression,
             keyring: keyring.unwrap_or_default(),
+            retransmit_mult: 10,
+            // The next three give our node the timeouts of the agents: 10 s for a stream, 4 s for a suspicion and 3.2 s
+            // for a query or a vote.
+            tcp_timeout: Options::lan().tcp_timeout,
+            suspicion_mult: Options::lan().suspicion_mult,
+            query_timeout_mult: 32,
+            // A member that returns refutes its death only if we still have the record, however slow the test is.
+            gossip_to_the_dead: Duration::from_secs(600),
             ..Options::local()
         }
     }
@@ -195,14 +196,15 @@ fn wait_for_us(us: &Driver, what: &str, holds: impl Fn(&View) -> bool) -> View {
     })
 }
 
-/// Has `agent` prune a dead member until we have erased it, too.
+/// Has `agent` force out a dead member until our node shows it as left or, with `prune`, has erased it.
 ///
-/// In this profile an agent sends a message only twice, and may send both copies to the dead: then nobody hears it, and
-/// no exchange makes up for it.
-fn prune_at(agent: &Agent, name: &str, us: &Driver) {
-    wait_for("we erase what the agent prunes", || {
-        agent.must("force-leave", &["-prune", name]);
-        poll(PATIENCE, || us.look().status(name).is_none())
+/// The agent may send every copy of its intent to the dead member, and no push/pull carries a prune.
+fn force_out_at(agent: &Agent, name: &str, prune: bool, us: &Driver) {
+    let (args, status): (&[&str], _) =
+        if prune { (&["-prune", name], None) } else { (&[name], Some(MemberStatus::Left)) };
+    wait_for("the agent's forced leave reaches us", || {
+        agent.must("force-leave", args);
+        poll(PATIENCE, || us.look().status(name) == status)
     });
 }
 
@@ -276,7 +278,7 @@ fn we_join(lab: &Lab) {
             agent.member(US).filter(|shown| shown["tags"] == json!({ "role": US }))
         });
     }
-    second.must("tags", &["-set", "role=db"]);
+    second.change_tags(&["-set", "role=db"]);
     wait_for_us(&us, "we hear of the agent's new tag", |view| {
         count(view, &Told::Member(MemberEventKind::Update, second.name.clone())) == 1
     });
@@ -367,10 +369,6 @@ fn everything(number: u8, variant: Variant) {
 /// In plain text: our join, addresses, versions, tags and their updates, in both directions.
 #[test]
 fn we_join_a_running_cluster() {
-    thrice(we_join_a_running_cluster_once);
-}
-
-fn we_join_a_running_cluster_once() {
     let Some(lab) = Lab::open(1, PLAIN) else { return };
     we_join(&lab);
 }
@@ -378,10 +376,6 @@ fn we_join_a_running_cluster_once() {
 /// In plain text: we answer the first push/pull of an agent that joins at us.
 #[test]
 fn agents_join_at_our_address() {
-    thrice(agents_join_at_our_address_once);
-}
-
-fn agents_join_at_our_address_once() {
     let Some(lab) = Lab::open(2, PLAIN) else { return };
     agents_join_us(&lab);
 }
@@ -389,10 +383,6 @@ fn agents_join_at_our_address_once() {
 /// In plain text: user events arrive with their content in both directions, once each.
 #[test]
 fn user_events_travel_both_ways_once() {
-    thrice(user_events_travel_both_ways_once_once);
-}
-
-fn user_events_travel_both_ways_once_once() {
     let Some(lab) = Lab::open(3, PLAIN) else { return };
     events_travel(&lab);
 }
@@ -400,20 +390,12 @@ fn user_events_travel_both_ways_once_once() {
 /// The same with AES-128 on datagrams and streams.
 #[test]
 fn everything_works_with_aes_128() {
-    thrice(everything_works_with_aes_128_once);
-}
-
-fn everything_works_with_aes_128_once() {
     everything(4, Variant { key: Some(AES_128), ..PLAIN });
 }
 
 /// The same with AES-256, and with our side not compressing below the encryption.
 #[test]
 fn everything_works_with_aes_256_and_without_our_compression() {
-    thrice(everything_works_with_aes_256_and_without_our_compression_once);
-}
-
-fn everything_works_with_aes_256_and_without_our_compression_once() {
     let variant = Variant { key: Some(AES_256), our_compression: false, ..PLAIN };
     everything(5, variant);
 }
@@ -421,10 +403,6 @@ fn everything_works_with_aes_256_and_without_our_compression_once() {
 /// The same while only the agents compress.
 #[test]
 fn everything_works_without_our_compression() {
-    thrice(everything_works_without_our_compression_once);
-}
-
-fn everything_works_without_our_compression_once() {
     let variant = Variant { our_compression: false, ..PLAIN };
     everything(6, variant);
 }
@@ -432,10 +410,6 @@ fn everything_works_without_our_compression_once() {
 /// The same while only we compress: the agents read our LZW.
 #[test]
 fn everything_works_without_the_agents_compression() {
-    thrice(everything_works_without_the_agents_compression_once);
-}
-
-fn everything_works_without_the_agents_compression_once() {
     let variant = Variant { agent_compression: false, ..PLAIN };
     everything(7, variant);
 }
@@ -443,10 +417,6 @@ fn everything_works_without_the_agents_compression_once() {
 /// A node with another key stays outside: its join fails, and neither side shows the other.
 #[test]
 fn another_key_keeps_us_out() {
-    thrice(another_key_keeps_us_out_once);
-}
-
-fn another_key_keeps_us_out_once() {
     let variant = Variant { key: Some(AES_256), ..PLAIN };
     let Some(lab) = Lab::open(8, variant) else { return };
     let agent = lab.agent(1, None);
@@ -463,10 +433,6 @@ fn another_key_keeps_us_out_once() {
 /// other agent, which we ask for help, reports that it hears nothing either.
 #[test]
 fn a_killed_agent_is_detected() {
-    thrice(a_killed_agent_is_detected_once);
-}
-
-fn a_killed_agent_is_detected_once() {
     let Some(lab) = Lab::open(9, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     second.process.kill();
@@ -487,10 +453,6 @@ fn a_killed_agent_is_detected_once() {
 /// When we fall silent, the agent marks us failed, and we it; after a new join both refute their own death.
 #[test]
 fn our_silence_is_detected_and_a_new_join_heals_it() {
-    thrice(our_silence_is_detected_and_a_new_join_heals_it_once);
-}
-
-fn our_silence_is_detected_and_a_new_join_heals_it_once() {
     let Some(lab) = Lab::open(10, PLAIN) else { return };
     let (us, agent) = lab.pair(lab.options());
     us.faults.all.store(true, Ordering::SeqCst);
@@ -515,11 +477,21 @@ fn streams_replace_datagrams(lab: &Lab) {
     let interval = Duration::from_secs(3);
     let (us, agent) = lab.pair(Options { probe_interval: interval, ..lab.options() });
     us.faults.datagrams_in.store(true, Ordering::SeqCst);
-    wait_for_us(&us, "a probe of ours that only the stream answered", |view| {
-        outcomes(view, &agent.name).contains(&ProbeOutcome::Stream)
+    let mut repeated = 0;
+    wait_for("a probe of each side that only the stream answered", || {
+        // One late answer makes the agent suspect us, and that message is lost with all datagrams. A push/pull repeats it.
+        let suspicions = agent.logged(&format!("Suspect {US} has failed"));
+        if std::mem::replace(&mut repeated, suspicions) < suspicions {
+            join(&us, &agent);
+        }
+        let ours = outcomes(&us.look(), &agent.name);
+        let theirs = agent.logged(&format!("Was able to connect to {US} "));
+        if ours.contains(&ProbeOutcome::Stream) && theirs > 0 {
+            Ok(())
+        } else {
+            Err((ours, theirs))
+        }
     });
-    let warning = format!("Was able to connect to {US} ");
-    agent.wait_for_log(&warning);
     us.faults.datagrams_in.store(false, Ordering::SeqCst);
     wait_for_full_house(&us, &[&agent]);
     assert_eq!(count(&us.look(), &Told::Member(MemberEventKind::Failed, agent.name.clone())), 0);
@@ -530,10 +502,6 @@ fn streams_replace_datagrams(lab: &Lab) {
 /// With the path to one agent cut, the other one relays our probe and its ack. It does not fail us either.
 #[test]
 fn an_agent_relays_probes() {
-    thrice(an_agent_relays_probes_once);
-}
-
-fn an_agent_relays_probes_once() {
     let Some(lab) = Lab::open(16, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     us.faults.cut.set(second.addr).expect("it is the first cut");
@@ -549,10 +517,6 @@ fn an_agent_relays_probes_once() {
 /// In plain text: a stream ping stands in for a lost datagram, asked and answered.
 #[test]
 fn stream_pings_stand_in_for_datagrams() {
-    thrice(stream_pings_stand_in_for_datagrams_once);
-}
-
-fn stream_pings_stand_in_for_datagrams_once() {
     let Some(lab) = Lab::open(11, PLAIN) else { return };
     streams_replace_datagrams(&lab);
 }
@@ -560,10 +524,6 @@ fn stream_pings_stand_in_for_datagrams_once() {
 /// The same with encrypted streams.
 #[test]
 fn encrypted_stream_pings_stand_in_for_datagrams() {
-    thrice(encrypted_stream_pings_stand_in_for_datagrams_once);
-}
-
-fn encrypted_stream_pings_stand_in_for_datagrams_once() {
     let variant = Variant { key: Some(AES_128), ..PLAIN };
     let Some(lab) = Lab::open(12, variant) else { return };
     streams_replace_datagrams(&lab);
@@ -581,13 +541,8 @@ fn accused(view: &View) -> Vec<u32> {
 /// incarnation. They never mark us failed.
 #[test]
 fn we_refute_suspicions() {
-    thrice(we_refute_suspicions_once);
-}
-
-fn we_refute_suspicions_once() {
     let Some(lab) = Lab::open(13, PLAIN) else { return };
-    // Lost replies use up transmissions of a refutation that rides on them; enough must be left.
-    let (us, [first, second]) = lab.trio_with(Options { retransmit_mult: 10, ..lab.options() });
+    let (us, [first, second]) = lab.trio();
     us.faults.replies.store(true, Ordering::SeqCst);
     us.faults.streams_in.store(true, Ordering::SeqCst);
     wait_for_us(&us, "a second suspicion that names the incarnation of our refutation", |view| {
@@ -610,10 +565,6 @@ fn we_refute_suspicions_once() {
 /// After our leave the agents show us as left, without having suspected us.
 #[test]
 fn our_leave_is_heard() {
-    thrice(our_leave_is_heard_once);
-}
-
-fn our_leave_is_heard_once() {
     let Some(lab) = Lab::open(14, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     assert_eq!(answer(&us, Command::Leave), Ok(Reply::Left));
@@ -629,12 +580,10 @@ fn our_leave_is_heard_once() {
 /// An agent that leaves gracefully is *left* for us and for the other agent, and is reported once: we pass its intent on.
 #[test]
 fn a_leaving_agent_is_left() {
-    thrice(a_leaving_agent_is_left_once);
-}
-
-fn a_leaving_agent_is_left_once() {
     let Some(lab) = Lab::open(15, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
+    let suspicions = || first.logged(&format!("Suspect {} has failed", second.name));
+    let before = suspicions();
     second.must("leave", &[]);
     let view = wait_for_us(&us, "we hear that the agent left", |view| {
         view.status(&second.name) == Some(MemberStatus::Left)
@@ -642,7 +591,7 @@ fn a_leaving_agent_is_left_once() {
     assert_eq!(count(&view, &Told::Member(MemberEventKind::Leave, second.name.clone())), 1);
     assert_eq!(count(&view, &Told::Member(MemberEventKind::Failed, second.name.clone())), 0);
     wait_for_status(&first, &second.name, "left");
-    assert_eq!(first.logged(&format!("Suspect {} has failed", second.name)), 0);
+    assert_eq!(suspicions(), before);
     wait_for_full_house(&us, &[&first]);
     assert_mutual_understanding(&us, &[&first, &second]);
 }

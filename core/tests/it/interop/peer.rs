@@ -3,12 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
 use uwasa_testkit::process::{self, Launch, Process};
 use uwasa_testkit::program::Program;
 use uwasa_testkit::report_skip;
-use uwasa_testkit::wait::wait_for;
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 /// What a handler script prints for each user event; see [`delivery`].
 const HANDLER: &str = r#"user=echo "got $SERF_USER_EVENT $SERF_USER_LTIME <$(cat)>""#;
@@ -19,6 +20,18 @@ const MEMBERS: &str = "member-join,member-leave,member-failed,member-update,memb
 
 /// What an agent answers to the query `load`.
 const ANSWERS: &str = r#"query:load=echo "$SERF_SELF_NAME got <$(cat)>""#;
+
+/// Held while an agent starts. Starting processes is most of the work of these tests. If all tests did so at once on a
+/// busy machine, members would miss their probes and declare each other failed.
+static STARTING: Mutex<()> = Mutex::new(());
+
+/// Held while a command reads the state of an agent, for the same reason: tests poll with these commands.
+static READING: Mutex<()> = Mutex::new(());
+
+/// Takes a lock, also if another test has failed while it held it.
+fn take_turn(lock: &Mutex<()>) -> MutexGuard<'_, ()> {
+    lock.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
 /// Whether Serf is installed. Without it the test is reported as skipped, and the caller returns.
 pub(crate) fn is_installed() -> bool {
@@ -98,13 +111,28 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    /// Starts an agent on `host` of the network and waits until it answers.
+    /// Starts an agent on `host` of the network, and waits until it answers and has completed the join of `setup`.
     pub(crate) fn start(network: &Network, host: u8, setup: &Setup<'_>) -> Self {
+        let ready =
+            if setup.join.is_some() { "agent: joined: 1 nodes" } else { "Serf agent running!" };
+        let _turn = take_turn(&STARTING);
+        wait_for("the agent's ports are free", || {
+            let agent = Self::spawn(network, host, setup);
+            if agent.process.poll_stdout(DEADLINE, |log| log.contains(ready)) {
+                return Some(agent);
+            }
+            // A child process that another test is starting holds copies of our closed sockets until its `exec`.
+            assert!(agent.logged("address already in use") > 0, "{} did not start", agent.name);
+            None
+        })
+    }
+
+    fn spawn(network: &Network, host: u8, setup: &Setup<'_>) -> Self {
         let name = setup.name.map_or_else(|| format!("go{host}"), str::to_owned);
         let [free, rpc] = network.free(host);
         let addr = setup.addr.unwrap_or(free);
         let mut command = serf();
-        command.args(["agent", "-profile=local", "-log-level=debug", "-event-handler", HANDLER]);
+        command.args(["agent", "-profile=lan", "-log-level=debug", "-event-handler", HANDLER]);
         command
             .args(["-event-handler", MEMBERS, "-event-handler", ANSWERS])
             .arg(format!("-node={name}"));
@@ -116,12 +144,7 @@ impl Agent {
         command.args(setup.snapshot.map(|file| format!("-snapshot={}", file.display())));
         command.args(setup.rejoin.then_some("-rejoin"));
         let process = Launch::new(&mut command).output(process::Output::Merged).start();
-        let agent = Self { name, addr, rpc, process };
-        wait_for("the agent answers", || {
-            assert_eq!(agent.process.status(), None, "{} ended", agent.name);
-            agent.members()
-        });
-        agent
+        Self { name, addr, rpc, process }
     }
 
     /// Sends SIGTERM, on which the agent shuts down without a leave.
@@ -139,6 +162,20 @@ impl Agent {
         serf.output().expect("serf runs")
     }
 
+    /// Runs a command that only reads, and that returns at once.
+    pub(crate) fn read(&self, command: &str, args: &[&str]) -> Output {
+        let _turn = take_turn(&READING);
+        self.serf(command, args)
+    }
+
+    /// Runs `serf tags`. On a busy machine the command may give up waiting for its broadcast, which goes on spreading.
+    pub(crate) fn change_tags(&self, args: &[&str]) {
+        let output = self.serf("tags", args);
+        let printed = String::from_utf8_lossy(&output.stdout);
+        let is_spreading = printed.contains("timeout waiting for update broadcast");
+        assert!(output.status.success() || is_spreading, "serf tags: {output:?}");
+    }
+
     /// Runs a command that must succeed, and tells what it prints.
     pub(crate) fn must(&self, command: &str, args: &[&str]) -> String {
         let output = self.serf(command, args);
@@ -148,14 +185,14 @@ impl Agent {
 
     /// What `serf info` shows about the Serf layer under this key.
     pub(crate) fn info(&self, key: &str) -> Option<u64> {
-        let output = self.serf("info", &["-format=json"]);
+        let output = self.read("info", &["-format=json"]);
         let answer: Value = serde_json::from_slice(&output.stdout).ok()?;
         answer["serf"][key].as_str()?.parse().ok()
     }
 
     /// The members of `serf members -format=json`, or nothing while the agent does not answer.
     fn members(&self) -> Option<Vec<Value>> {
-        let output = self.serf("members", &["-format=json"]);
+        let output = self.read("members", &["-format=json"]);
         let answer: Value = serde_json::from_slice(&output.stdout).ok()?;
         answer["members"].as_array().cloned()
     }

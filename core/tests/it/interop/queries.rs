@@ -43,10 +43,6 @@ fn load(payload: &'static str) -> QueryParams {
 /// Agents ack and answer our query, by relays too, and our filters choose among them.
 #[test]
 fn agents_answer_our_queries() {
-    thrice(agents_answer_our_queries_once);
-}
-
-fn agents_answer_our_queries_once() {
     let Some(lab) = Lab::open(17, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let params = QueryParams { ack: true, relay_factor: 1, ..load("now?") };
@@ -62,7 +58,7 @@ fn agents_answer_our_queries_once() {
     let stats = us.look().stats;
     assert!(stats.query_duplicate_acks >= 2, "relays brought second copies: {stats:?}");
 
-    second.must("tags", &["-set", "role=db"]);
+    second.change_tags(&["-set", "role=db"]);
     wait_for_us(&us, "we hear of the agent's new tag", |view| {
         count(view, &Told::Member(MemberEventKind::Update, second.name.clone())) == 1
     });
@@ -83,10 +79,6 @@ fn agents_answer_our_queries_once() {
 /// We ack and answer an agent's query, and relay for others; pings reach us.
 #[test]
 fn we_answer_queries_of_agents() {
-    thrice(we_answer_queries_of_agents_once);
-}
-
-fn we_answer_queries_of_agents_once() {
     let Some(lab) = Lab::open(18, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let args =
@@ -110,7 +102,7 @@ fn we_answer_queries_of_agents_once() {
     ] {
         assert!(output.contains(&line), "{line} in {output}");
     }
-    second.must("query", &["-timeout=2s", "-relay-factor=2", "load", "x"]);
+    second.must("query", &["-timeout=3s", "-relay-factor=2", "load", "x"]);
     wait_for_us(&us, "we relay for agents", |view| view.stats.relayed > 0);
     second.must("reachability", &[]);
     assert_mutual_understanding(&us, &[&first, &second]);
@@ -133,15 +125,11 @@ fn asked(agent: &Agent, args: &[&str]) -> (Vec<String>, Vec<String>) {
 /// relays bring copies.
 #[test]
 fn filters_of_agents_choose_among_us() {
-    thrice(filters_of_agents_choose_among_us_once);
-}
-
-fn filters_of_agents_choose_among_us_once() {
     let Some(lab) = Lab::open(49, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     assert_eq!(answer(&us, Command::SetTags(our_tags())), Ok(Reply::TagsSet));
     let all = [&*first.name, &*second.name, US];
-    let timeout = "-timeout=1s";
+    let timeout = "-timeout=3s";
     let cases: [(&[&str], &[&str]); 7] = [
         (&[], &all),
         (&["-relay-factor=2"], &all),
@@ -182,10 +170,6 @@ fn filters_of_agents_choose_among_us_once() {
 /// `serf reachability` counts us among those that answer, and no longer once we have left.
 #[test]
 fn reachability_counts_us() {
-    thrice(reachability_counts_us_once);
-}
-
-fn reachability_counts_us_once() {
     let Some(lab) = Lab::open(50, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let printed = first.must("reachability", &[]);
@@ -194,24 +178,21 @@ fn reachability_counts_us_once() {
     assert!(heard(&us.look(), "_serf_ping").is_none(), "it is not for applications");
     assert_eq!(answer(&us, Command::Leave), Ok(Reply::Left));
     wait_for_status(&second, US, "left");
+    assert_mutual_understanding(&us, &[&first, &second]);
+    // A node that has left answers until it is stopped, and the command fails on an ack from a member that has left.
+    drop(us);
     let printed = second.must("reachability", &[]);
     assert!(printed.contains("Total members: 3, live members: 2"), "{printed}");
-    assert_mutual_understanding(&us, &[&first, &second]);
 }
 
 /// With two relays for each answer the copies of everybody's ack and answer come back, and each counts once.
 #[test]
 fn agents_relay_answers_to_us() {
-    thrice(agents_relay_answers_to_us_once);
-}
-
-fn agents_relay_answers_to_us_once() {
     let Some(lab) = Lab::open(51, PLAIN) else { return };
-    let (us, [first, second]) = lab.trio_with(Options { retransmit_mult: 10, ..lab.options() });
+    let (us, [first, second]) = lab.trio();
     let third = lab.agent(3, Some(&first));
     wait_for_full_house(&us, &[&first, &second, &third]);
-    let params =
-        QueryParams { ack: true, relay_factor: 2, timeout: Duration::from_secs(3), ..load("x") };
+    let params = QueryParams { ack: true, relay_factor: 2, ..load("x") };
     let Ok(Reply::QueryDone(report)) = answer(&us, Command::Query(params)) else {
         panic!("it ends with a report");
     };
@@ -233,10 +214,6 @@ fn report(result: Result<Reply, OpError>) -> Box<KeyReport> {
 /// Keys are rotated by us and by an agent, under way and back, and refusals read alike on both sides.
 #[test]
 fn keys_are_rotated_by_either_side() {
-    thrice(keys_are_rotated_by_either_side_once);
-}
-
-fn keys_are_rotated_by_either_side_once() {
     let variant = Variant { key: Some(AES_128), ..PLAIN };
     let Some(lab) = Lab::open(19, variant) else { return };
     let (us, [first, second]) = lab.trio();
@@ -270,10 +247,6 @@ fn keys_are_rotated_by_either_side_once() {
 /// A node of ours under an agent's name asks the others, who know the agent, and stops.
 #[test]
 fn we_lose_the_vote_about_an_agents_name() {
-    thrice(we_lose_the_vote_about_an_agents_name_once);
-}
-
-fn we_lose_the_vote_about_an_agents_name_once() {
     let Some(lab) = Lab::open(20, PLAIN) else { return };
     let first = lab.agent(1, None);
     let second = lab.agent(2, Some(&first));

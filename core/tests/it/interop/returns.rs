@@ -30,10 +30,6 @@ fn agent_returns(lab: &Lab, at: impl Fn(&Agent) -> Option<SocketAddr>) {
 /// An agent that left comes back at its old address.
 #[test]
 fn an_agent_comes_back() {
-    thrice(an_agent_comes_back_once);
-}
-
-fn an_agent_comes_back_once() {
     let Some(lab) = Lab::open(29, PLAIN) else { return };
     agent_returns(&lab, |agent| Some(agent.addr));
 }
@@ -41,10 +37,6 @@ fn an_agent_comes_back_once() {
 /// The same at another address: who has left gives its name free.
 #[test]
 fn an_agent_comes_back_elsewhere() {
-    thrice(an_agent_comes_back_elsewhere_once);
-}
-
-fn an_agent_comes_back_elsewhere_once() {
     let Some(lab) = Lab::open(30, PLAIN) else { return };
     agent_returns(&lab, |_| None);
 }
@@ -77,10 +69,6 @@ fn we_return(lab: &Lab, same_address: bool) {
 /// We come back at our old address.
 #[test]
 fn we_come_back() {
-    thrice(we_come_back_once);
-}
-
-fn we_come_back_once() {
     let Some(lab) = Lab::open(31, PLAIN) else { return };
     we_return(&lab, true);
 }
@@ -88,10 +76,6 @@ fn we_come_back_once() {
 /// We come back at another address.
 #[test]
 fn we_come_back_elsewhere() {
-    thrice(we_come_back_elsewhere_once);
-}
-
-fn we_come_back_elsewhere_once() {
     let Some(lab) = Lab::open(32, PLAIN) else { return };
     we_return(&lab, false);
 }
@@ -99,10 +83,6 @@ fn we_come_back_elsewhere_once() {
 /// We stop without a goodbye and are failed; a new node of ours at the same address joins and is alive.
 #[test]
 fn we_come_back_from_the_dead() {
-    thrice(we_come_back_from_the_dead_once);
-}
-
-fn we_come_back_from_the_dead_once() {
     let Some(lab) = Lab::open(33, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let old = us.addr;
@@ -122,10 +102,6 @@ fn we_come_back_from_the_dead_once() {
 /// An agent is killed and comes back under its name, at its old address: we see it fail and join.
 #[test]
 fn an_agent_comes_back_from_the_dead() {
-    thrice(an_agent_comes_back_from_the_dead_once);
-}
-
-fn an_agent_comes_back_from_the_dead_once() {
     let Some(lab) = Lab::open(34, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     second.process.kill();

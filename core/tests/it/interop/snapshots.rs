@@ -69,10 +69,6 @@ fn make_history(agent: &Agent, node: &Driver) {
 /// with clocks ahead and without delivering anything twice. Nobody notices.
 #[test]
 fn an_agent_goes_on_with_our_file() {
-    thrice(an_agent_goes_on_with_our_file_once);
-}
-
-fn an_agent_goes_on_with_our_file_once() {
     let Some(lab) = Lab::open(46, PLAIN) else { return };
     let folder = Folder::new("an_agent_goes_on_with_our_file");
     let (us, first) = lab.pair(lab.options());
@@ -117,10 +113,6 @@ fn send_last(us: &Driver, agents: &[&Agent]) -> u64 {
 /// The same the other way round: an agent is terminated, and a node of ours goes on with its file.
 #[test]
 fn we_go_on_with_an_agents_file() {
-    thrice(we_go_on_with_an_agents_file_once);
-}
-
-fn we_go_on_with_an_agents_file_once() {
     let Some(lab) = Lab::open(47, PLAIN) else { return };
     let folder = Folder::new("we_go_on_with_an_agents_file");
     let (us, first) = lab.pair(lab.options());
@@ -176,10 +168,6 @@ fn we_go_on_with_an_agents_file_once() {
 /// A file with a leave in it, by either side: the members are forgotten, unless one asks for a rejoin.
 #[test]
 fn a_leave_in_the_file_is_understood() {
-    thrice(a_leave_in_the_file_is_understood_once);
-}
-
-fn a_leave_in_the_file_is_understood_once() {
     let Some(lab) = Lab::open(48, PLAIN) else { return };
     let folder = Folder::new("a_leave_in_the_file_is_understood");
     let (us, first) = lab.pair(lab.options());
@@ -199,6 +187,7 @@ fn a_leave_in_the_file_is_understood_once() {
     let setup =
         Setup { name: Some(LEAVER), addr: Some(addr), snapshot: Some(&file), ..Setup::default() };
     let stranger = lab.agent_with(3, &setup);
+    wait_for_status(&stranger, LEAVER, "alive");
     assert_eq!(stranger.logged("Attempting re-join"), 0, "it took the leave for meant");
     stranger.terminate();
     stranger.process.wait();

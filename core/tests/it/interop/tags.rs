@@ -45,10 +45,6 @@ fn listed(agent: &Agent, filters: &[&str]) -> Vec<String> {
 /// each change.
 #[test]
 fn we_see_the_tags_of_an_agent() {
-    thrice(we_see_the_tags_of_an_agent_once);
-}
-
-fn we_see_the_tags_of_an_agent_once() {
     let Some(lab) = Lab::open(35, PLAIN) else { return };
     let us = lab.us();
     let tags = ["role=web", "zone=Köln 1", "empty=", "equals=a=b,c"];
@@ -57,11 +53,11 @@ fn we_see_the_tags_of_an_agent_once() {
     wait_for_full_house(&us, &[&agent]);
     let kept = [("empty", ""), ("equals", "a=b,c")];
     wait_for_tags(&us, &agent, &[&kept[..], &[("role", "web"), ("zone", "Köln 1")]].concat());
-    agent.must("tags", &["-set", "role=", "-set", "new=1", "-delete", "zone"]);
+    agent.change_tags(&["-set", "role=", "-set", "new=1", "-delete", "zone"]);
     wait_for_tags(&us, &agent, &[&kept[..], &[("role", ""), ("new", "1")]].concat());
-    agent.must("tags", &["-delete", "new", "-delete", "equals", "-delete", "empty"]);
+    agent.change_tags(&["-delete", "new", "-delete", "equals", "-delete", "empty"]);
     wait_for_tags(&us, &agent, &[("role", "")]);
-    agent.must("tags", &["-delete", "role"]);
+    agent.change_tags(&["-delete", "role"]);
     wait_for_tags(&us, &agent, &[]);
     assert_eq!(story(&us.look(), &agent.name), ["Join", "Update", "Update", "Update"]);
     assert_eq!(agent.story(&agent.name), ["Join", "Update", "Update", "Update"]);
@@ -71,10 +67,6 @@ fn we_see_the_tags_of_an_agent_once() {
 /// Our tags, set, changed, emptied and deleted, as agents show and filter them.
 #[test]
 fn agents_see_our_tags() {
-    thrice(agents_see_our_tags_once);
-}
-
-fn agents_see_our_tags_once() {
     let Some(lab) = Lab::open(36, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
     let agents = [&first, &second];
@@ -105,14 +97,10 @@ fn agents_see_our_tags_once() {
 /// The same tags set again are no update, on neither side.
 #[test]
 fn tags_set_again_are_no_update() {
-    thrice(tags_set_again_are_no_update_once);
-}
-
-fn tags_set_again_are_no_update_once() {
     let Some(lab) = Lab::open(37, PLAIN) else { return };
     let (us, agent) = lab.pair(lab.options());
-    agent.must("tags", &["-set", "role=web"]);
-    agent.must("tags", &["-set", "role=db"]);
+    agent.change_tags(&["-set", "role=web"]);
+    agent.change_tags(&["-set", "role=db"]);
     wait_for_tags(&us, &agent, &[("role", "db")]);
     set(&us, &[&agent], &[("role", "x")]);
     set(&us, &[&agent], &[("role", "x")]);
