@@ -142,14 +142,16 @@ mod tests {
         assert_eq!(KnownServers::decode(known.encode().as_bytes()).own, Some(Cluster::Consul));
     }
 
+    /// A client of 0.1.6 wrote this file. It had left one cluster, followed a recovery of the next, and then met a third.
     #[test]
     fn the_format_with_left_clusters_opens() {
-        let file = r#"{"addresses":{"s1":"192.0.2.1:8300"},"cluster":9,"left":[7],"predecessors":[8],"rivals":[3]}"#;
+        let file = include_str!("../../tests/data/known-servers.json");
         let known = KnownServers::decode(file.as_bytes());
-        assert_eq!(
-            [3, 7, 8, 9, 10].map(|it| known.is_new(Cluster::Uwasa(it))),
-            [false, false, false, false, true]
-        );
+        assert_eq!(known.own, Some(Cluster::Uwasa(7_064_106_174_074_557_005)));
+        let others = [&known.left, &known.predecessors, &known.rivals];
+        assert_eq!(others.map(BTreeSet::len), [1; 3]);
+        assert!(!others.into_iter().flatten().any(|id| known.is_new(Cluster::Uwasa(*id))));
+        assert!(known.is_new(Cluster::Uwasa(10)));
         assert_eq!(known.encode().parse::<Value>().ok(), file.parse().ok());
     }
 }

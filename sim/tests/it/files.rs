@@ -104,7 +104,6 @@ fn endless_and_silent_files_are_refused_soon() {
 
 #[test]
 fn stored_files_of_every_version_are_read() {
-    let dir = folder("files-stored");
     let capsule = fs::read_to_string(stored("capsule-1.toml")).expect("a capsule");
     let capsule = Capsule::parse(&capsule).expect("a capsule of format 1");
     assert_eq!((capsule.seed, capsule.invariant.as_str()), (7, "convergence"));
@@ -113,7 +112,16 @@ fn stored_files_of_every_version_are_read() {
         Document::from_bytes(&history).expect("a history of format 1").names,
         ["host1", "host2"]
     );
-    let part = stored("sweep-1");
+}
+
+#[test]
+fn stored_sweeps_are_merged_without_a_change() {
+    // The second has a split and a query, whose figures were added to format 1.
+    ["sweep-1", "sweep-0.1.6"].into_iter().for_each(merges_without_a_change);
+}
+
+fn merges_without_a_change(sweep: &str) {
+    let (dir, part) = (folder(&format!("files-{sweep}")), stored(sweep));
     let part = part.to_str().expect("a path");
     let output = sim(&dir, &["merge", part, "--out", "whole", "--quiet"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
@@ -127,7 +135,7 @@ fn stored_files_of_every_version_are_read() {
         let rows = table.lines().filter(|line| line.starts_with('|')).skip(2);
         rows.map(|row| row.replace(' ', "")).collect()
     };
-    assert_eq!(figures(Path::new(part)).len(), 2);
+    assert!(figures(Path::new(part)).len() >= 2);
     assert_eq!(figures(&dir.join("whole")), figures(Path::new(part)));
 }
 

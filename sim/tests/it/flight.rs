@@ -24,11 +24,11 @@ fn a_recording_of_format_1_replays_and_makes_a_report() {
 }
 
 #[test]
-fn recordings_with_a_release_number_or_forgotten_names_replay() {
+fn recordings_with_each_later_extension_of_the_format_replay() {
     let dir = folder("files-flight-release");
-    for file in ["recording-0.1.5.flight", "recording-0.1.6.flight", "recording-free-names.flight"]
-        .map(stored)
-    {
+    // In `cut-off`, an agent restarts from its snapshot, loses nine of its eleven peers, and searches for the others.
+    for name in ["0.1.5", "0.1.6", "free-names", "cut-off"] {
+        let file = stored(&format!("recording-{name}.flight"));
         let output = sim(&dir, &["replay", file.to_str().expect("UTF-8"), "--out", "out"]);
         assert!(
             output.status.success() && text(&output.stdout).contains("no divergence"),
