@@ -25,7 +25,8 @@ fn a_registration_survives_a_restart_a_reload_and_a_drift_of_the_catalog() {
           { at = "20s", drift_catalog = "web" },
         ]"#,
     );
-    assert_eq!(listed(&run, Some(Health::Passing)), [3.0, 11.0, 67.0]);
+    // The restarted client compares its rows a second time at 10 s, and the periodic sync follows a minute later.
+    assert_eq!(listed(&run, Some(Health::Passing)), [3.0, 11.0, 70.0]);
     assert_eq!(listed(&run, Some(Health::Critical)), [5.0]);
     assert_eq!(listed(&run, None), [20.0, 85.0]);
 }
