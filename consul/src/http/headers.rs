@@ -9,7 +9,8 @@ use crate::config::Config;
 /// The value of a request header. Requests have few, so a scan is faster than hashing the name.
 pub(super) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let (_, value) = headers.iter().find(|(known, _)| known.as_str().eq_ignore_ascii_case(name))?;
-    value.to_str().ok()
+    // A value that is not text must not count as absent: that would skip the check of an origin, a namespace or a token.
+    Some(std::str::from_utf8(value.as_bytes()).unwrap_or("\u{fffd}"))
 }
 
 /// Whether a value of `Accept-Encoding` names gzip, with a weight above 0.

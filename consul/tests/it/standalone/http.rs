@@ -169,6 +169,24 @@ fn cross_origin_writes_are_refused() {
     assert_eq!(write(&agent, "http://other.example"), 403);
 }
 
+#[test]
+fn a_header_that_is_not_ascii_does_not_count_as_absent() {
+    let agent = dev(&json!({}));
+    let cases: [(&[u8], &str); 3] = [
+        ("Origin: http://b\u{fc}ro.example".as_bytes(), "403"),
+        (b"Origin: http://b\xfcro.example", "403"),
+        (b"X-Consul-Namespace: b\xfcro", "400"),
+    ];
+    for (header, status) in cases {
+        let head = b"PUT /v1/kv/a HTTP/1.1\r\nConnection: close\r\nContent-Length: 0\r\n";
+        let (mut stream, mut answer) = (TcpStream::connect((agent.ip, 8500)).unwrap(), Vec::new());
+        stream.write_all(&[head, header, b"\r\n\r\n"].concat()).unwrap();
+        stream.read_to_end(&mut answer).unwrap();
+        let answer = String::from_utf8_lossy(&answer);
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
+    }
+}
+
 /// Plain reads bypass hyper until another request comes, and again from the next blocking query on.
 #[test]
 fn pipelined_reads_get_the_same_bytes_with_and_without_hyper() {
