@@ -417,10 +417,9 @@ impl GossipChecker for Checker {
                 self.open.values_mut().for_each(|sent| sent.forget(node));
             }
             Fact::Asked { op, command: Command::Join { seeds, replay_events } } => {
-                if !replay_events && seeds.iter().any(|it| clusters::is_stranger(node, *it, stage))
-                {
-                    self.foreign_joins.insert((node, *op));
-                }
+                let is_foreign = !replay_events
+                    && seeds.iter().any(|it| clusters::is_stranger(node, *it, stage));
+                self.foreign_joins.extend(is_foreign.then_some((node, *op)));
             }
             Fact::Asked { op, command } => {
                 self.joins.remove(&(node, *op));
