@@ -48,9 +48,13 @@ def collect() -> tuple[dict[Path, str], set[Path]]:
 
 
 def source_page(path: Path) -> Iterator[str]:
-    """The paragraphs of a page that shows a file, or all text files of a directory."""
+    """The paragraphs of a page that shows a file, or the committed text files of a directory."""
     yield f"# `{path}`"
-    for file in (committed(str(path)) or sorted(path.rglob("*"))) if path.is_dir() else [path]:
+    # Outside a clone, nothing tells the project's files from those that a user has added, which must not be published.
+    files = committed(str(path)) if path.is_dir() else [path]
+    if not files:
+        yield "See this directory in the source tree."
+    for file in files:
         if not file.is_file() or b"\0" in file.read_bytes():
             continue
         if file != path:

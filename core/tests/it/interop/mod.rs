@@ -567,12 +567,15 @@ fn we_refute_suspicions() {
 fn our_leave_is_heard() {
     let Some(lab) = Lab::open(14, PLAIN) else { return };
     let (us, [first, second]) = lab.trio();
+    // On a busy machine, an ack can be late while the agents start.
+    let suspicions = || [&first, &second].map(|it| it.logged(&format!("Suspect {US} has failed")));
+    let before = suspicions();
     assert_eq!(answer(&us, Command::Leave), Ok(Reply::Left));
     for agent in [&first, &second] {
         wait_for_status(agent, US, "left");
         assert_eq!(agent.logged(&format!("EventMemberFailed: {US} ")), 0);
-        assert_eq!(agent.logged(&format!("Suspect {US} has failed")), 0);
     }
+    assert_eq!(suspicions(), before);
     assert_eq!(us.look().status(US), Some(MemberStatus::Left));
     assert_mutual_understanding(&us, &[&first, &second]);
 }
