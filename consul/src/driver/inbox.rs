@@ -155,7 +155,7 @@ mod tests {
     fn held_inputs_that_are_not_taken_wake_the_raft_thread() {
         let inbox = Inbox::default();
         thread::scope(|scope| {
-            scope.spawn(|| inbox.wait(Duration::from_hours(1)));
+            scope.spawn(|| inbox.wait(Duration::from_secs(3600)));
             while !inbox.lock().is_asleep {
                 thread::yield_now();
             }
