@@ -103,13 +103,8 @@ impl Node {
             bytes.strip_prefix(ABRIDGED)?.split_first_chunk::<9>()?;
         let (serf_state, differences) =
             rest.split_at_checked(usize_from(u32::from_le_bytes(len)))?;
-        // Any name tells a restarted node that the peer is of its cluster.
-        let rows = baseline.relevant_rows(
-            differences,
-            &self.swim,
-            self.serf.catch_up.is_resumed,
-            &self.config,
-        );
+        let keeps_all = self.old_events_depend_on_all_names(join != 0);
+        let rows = baseline.relevant_rows(differences, &self.swim, keeps_all, &self.config);
         let members = rows.iter().filter_map(|(_, member, _)| *member);
         let statuses =
             rows.iter().filter_map(|(id, _, record)| Some((pool.name(*id), (*record)?.ltime)));

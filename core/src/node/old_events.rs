@@ -47,6 +47,19 @@ impl Node {
         }
     }
 
+    /// Whether [`Node::old_events`] may look at members on which this node and the peer agree. An abridged state omits those otherwise.
+    pub(super) fn old_events_depend_on_all_names(&self, join: bool) -> bool {
+        let past = &self.serf.catch_up;
+        // Any name tells a restarted node that the peer is of its cluster.
+        past.is_resumed
+            // The number of names tells whether the peer's cluster is established.
+            || past.is_new
+            || past.before_leave.is_some()
+            || past.history_merges > 0
+            // A common member shows that a member joins its own cluster.
+            || join && self.joins.ignores_old_events()
+    }
+
     /// Whether Serf would skip the events of this exchange.
     pub(super) fn serf_skips_events(&self, join: bool) -> bool {
         (join || self.serf.is_newcomer()) && self.joins.ignores_old_events()

@@ -65,6 +65,17 @@ fn random_scenarios_have_the_same_state_changes_and_verdicts() {
 }
 
 #[test]
+fn an_abridged_state_keeps_the_common_members_that_decide_about_old_events() {
+    // The table of host18 is full, so only the other members show host23 that it joins its own cluster.
+    let text = "title = 't'\nnodes = 25\nduration = '100s'
+        start = { discover_limit = 2, join_after = '2.7s', kind = 'cold', stagger = '2.36s' }
+        config = { members_max = 24 }
+        network = { duplicate = 0.005071, jitter = '30ms', latency = '5.5ms' }
+        work = [{ at = '15.27s', event = 'e', from = 'host9' }, { at = '82.69s', join = ['host23'], to = ['host18'] }]";
+    assert!(compare(text, 906).is_some());
+}
+
+#[test]
 fn byte_counts_are_within_one_percent_and_exact_without_compression() {
     for (start, config, tolerance) in [
         ("warm", String::new(), 1),
