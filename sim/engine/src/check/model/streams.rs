@@ -10,7 +10,7 @@ use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
 use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
 use uwasa_core::pool::{NodeId, Profile, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
-use uwasa_core::trace::{MemberState, MemberStatus};
+use uwasa_core::trace::{MemberState, MemberStatus, Trace};
 use uwasa_core::wire::serf::{State, decode_state};
 use uwasa_core::wire::stream::{StreamMessage, StreamReader};
 use uwasa_core::wire::swim::{self, PushPull};
@@ -225,7 +225,6 @@ impl Process {
                     if has_dialed { "joins" } else { "does not join" },
                     ack.payload.and_then(<[u8]>::first)
                 );
-                // The retry of a member of the snapshot has ended before that counts as failed.
                 self.streams.found = self.absent_at(member).filter(|_| has_dialed).map(|_| member);
             }
             _ => {}
@@ -332,7 +331,10 @@ impl Process {
                     if !is_join {
                         self.streams.period_end = step.now + period(self.table.len(), step);
                     }
-                    let absent = found.and_then(|it| self.absent_at(it));
+                    // The retry of a member of the snapshot begins with the same ping as a healing attempt, but is an ordinary join.
+                    let is_retry =
+                        step.has(&|it| matches!(it, Effect::Trace(Trace::RejoinEnded { .. })));
+                    let absent = found.filter(|_| !is_retry).and_then(|it| self.absent_at(it));
                     ensure!(
                         absent.is_none_or(|to| step.outputs.dials.contains(&to)),
                         "does not fetch the refutation of a member that it has found again"
