@@ -325,24 +325,34 @@ impl Process {
             (Role::PushPull { is_join }, MessageType::PushPull) => {
                 let Ok(state) = swim::decode_push_pull(message.body()) else { return Ok(()) };
                 if self.merge(&state, is_join, step)? {
-                    self.settle_in(step)?;
-                    self.commands.on_join_answered();
-                    self.restart.on_answer();
-                    if !is_join {
-                        self.streams.period_end = step.now + period(self.table.len(), step);
-                    }
-                    // The retry of a member of the snapshot begins with the same ping as a healing attempt, but is an ordinary join.
-                    let is_retry =
-                        step.has(&|it| matches!(it, Effect::Trace(Trace::RejoinEnded { .. })));
-                    let absent = found.filter(|_| !is_retry).and_then(|it| self.absent_at(it));
-                    ensure!(
-                        absent.is_none_or(|to| step.outputs.dials.contains(&to)),
-                        "does not fetch the refutation of a member that it has found again"
-                    );
+                    self.on_answer_merged(is_join, found, step)?;
                 }
             }
             _ => {}
         }
+        Ok(())
+    }
+
+    /// The node has merged the answer to its own push/pull. `found` is the absent member whose ack led to that push/pull.
+    fn on_answer_merged(
+        &mut self,
+        is_join: bool,
+        found: Option<NodeId>,
+        step: &mut Step<'_>,
+    ) -> Verdict {
+        self.settle_in(step)?;
+        self.commands.on_join_answered();
+        self.restart.on_answer();
+        if !is_join {
+            self.streams.period_end = step.now + period(self.table.len(), step);
+        }
+        // The retry of a member of the snapshot begins with the same ping as a healing attempt, but is an ordinary join.
+        let is_retry = step.has(&|it| matches!(it, Effect::Trace(Trace::RejoinEnded { .. })));
+        let absent = found.filter(|_| !is_retry).and_then(|it| self.absent_at(it));
+        ensure!(
+            absent.is_none_or(|to| step.outputs.dials.contains(&to)),
+            "does not fetch the refutation of a member that it has found again"
+        );
         Ok(())
     }
 
