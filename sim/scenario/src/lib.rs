@@ -29,6 +29,8 @@ mod objective;
 mod parse;
 mod peers;
 mod problem;
+#[doc(hidden)]
+pub mod recordings;
 mod sampling;
 mod script;
 mod select;

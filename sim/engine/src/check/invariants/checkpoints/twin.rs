@@ -7,9 +7,10 @@ use uwasa_core::internal::Sweeps;
 use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, StreamAction, StreamInput};
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
-use uwasa_core::recording::{Recorder, RecorderOptions, Recording, Replayed};
+use uwasa_core::recording::{Recorder, RecorderOptions, Replayed};
 use uwasa_core::time::Instant;
 use uwasa_core::why::Evidence;
+use uwasa_sim_scenario::recordings;
 
 use crate::observer::{Call, Io};
 
@@ -36,7 +37,7 @@ pub(super) struct Twin {
 fn record(node: &Node, pool: &Pool, secrets: bool) -> Recorder {
     let mut options = RecorderOptions::default();
     options.secrets = secrets;
-    let mut recorder = Recorder::new(&options, [9; 32]);
+    let mut recorder = recordings::recorder(&options, [9; 32]);
     recorder.begin(node, pool);
     recorder
 }
@@ -50,8 +51,7 @@ fn replay(mut recorder: Recorder) -> Result<Replayed, String> {
         file.resize(file.len().max(start + write.bytes.len()), 0);
         file[start..][..write.bytes.len()].copy_from_slice(&write.bytes);
     }
-    let replayed = Recording::read(&file).and_then(|it| it.replay());
-    replayed.map_err(|it| format!("has a recording that cannot be read: {it}"))
+    recordings::replay(&file).map_err(|it| format!("has a recording that cannot be read: {it}"))
 }
 
 fn copy_of<'a>(input: &Input<'a>) -> Input<'a> {
