@@ -97,6 +97,11 @@ fn digest(seeds: &[SocketAddr], own: Option<SocketAddr>) -> u32 {
     crc32fast::hash(String::from_iter(all.iter().map(|it| it.to_string() + "\n")).as_bytes())
 }
 
+/// Whether the node must join a member of its snapshot that has answered with this payload.
+pub(super) fn joins_remembered(payload: Option<&[u8]>) -> bool {
+    standing(payload).is_none_or(|it| it.0 != 0)
+}
+
 impl Process {
     /// The application names seeds, in a join or for their check.
     pub(super) fn on_seed_list(&mut self, seeds: &[SocketAddr], is_check: bool, step: &Step<'_>) {
@@ -183,20 +188,12 @@ impl Process {
         Ok(())
     }
 
-    /// An agent has answered to the name of an absent member. Returns whether the node must join it; `None`: it may.
-    pub(super) fn on_found(
-        &mut self,
-        id: NodeId,
-        payload: Option<&[u8]>,
-        step: &Step<'_>,
-    ) -> Option<bool> {
+    /// An agent has answered to the name of a member that was absent at the dial. Returns whether the node must join it.
+    pub(super) fn on_found(&mut self, id: NodeId, payload: Option<&[u8]>) -> bool {
         let flags = standing(payload).map(|it| it.0);
         let row = self.table.get(id).filter(|it| it.status.is_some());
         if self.absent_at(id).is_none() {
-            // The retry of a member of the snapshot, if it began before the node heard of it.
-            let is_retry = self.restart.may_remember(step.name(id));
-            let is_unknown = self.restart.addr_of(step.name(id)).is_some();
-            return (!is_retry || is_unknown).then_some(is_retry && flags != Some(0));
+            return false;
         }
         let joins = match row {
             None => flags.is_some_and(|it| it & KNOWS_CALLER != 0),
@@ -206,7 +203,7 @@ impl Process {
         if !joins {
             self.healing.forget(id);
         }
-        Some(joins)
+        joins
     }
 
     /// Returns the seeds that the node must ping.

@@ -374,6 +374,10 @@ impl Process {
                 self.depart(step)
             }
             Trace::KeyQuery { query, .. } => self.follow_key_query(query, step),
+            Trace::RejoinStarted { to } => {
+                self.streams.retried = Some(to);
+                Ok(())
+            }
             _ if !step.is_timeout => Ok(()),
             Trace::ProbeIndirect { .. } => self.widen_probe(step),
             Trace::ProbeEnded { .. } => self.judge_probe(step),

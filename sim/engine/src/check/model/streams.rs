@@ -10,7 +10,7 @@ use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
 use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
 use uwasa_core::pool::{NodeId, Profile, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
-use uwasa_core::trace::{MemberState, MemberStatus, Trace};
+use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_core::wire::serf::{State, decode_state};
 use uwasa_core::wire::stream::{StreamMessage, StreamReader};
 use uwasa_core::wire::swim::{self, PushPull};
@@ -18,7 +18,7 @@ use uwasa_sim_scenario::Nanos;
 
 use super::arrival::OldEvents;
 use super::conflict::Rival;
-use super::healing::{STANDING, seed_list};
+use super::healing::{STANDING, joins_remembered, seed_list};
 use super::members::Change;
 use super::process::{Duty, Process, witness};
 use super::step::{Effect, Step, Transport};
@@ -39,6 +39,8 @@ enum Role {
     Ping(u32),
     /// A ping by name that asks for the standing.
     Attempt(NodeId),
+    /// The same ping to a member of the snapshot. One ordinary join follows it.
+    Retry(NodeId),
     PushPull {
         is_join: bool,
     },
@@ -57,6 +59,8 @@ struct Stream {
     found: Option<NodeId>,
     /// It was dialed before the next periodic push/pull was due, and not to fetch a refutation.
     is_early: bool,
+    /// It tries a member of the snapshot.
+    is_retry: bool,
 }
 
 #[derive(Default)]
@@ -66,6 +70,8 @@ pub(super) struct Streams {
     pub(super) active_at: Nanos,
     /// The absent member that has answered in this call.
     found: Option<NodeId>,
+    /// The member of the snapshot that the node is about to dial.
+    pub(super) retried: Option<SocketAddr>,
     /// The end of the period that began with the end of the last push/pull.
     period_end: Nanos,
     /// How many absent members have returned.
@@ -76,7 +82,16 @@ pub(super) struct Streams {
 
 impl Stream {
     const fn new(role: Role, reader: StreamReader, deadline: Nanos) -> Self {
-        Self { role, reader, deadline, to: None, check: None, found: None, is_early: false }
+        Self {
+            role,
+            reader,
+            deadline,
+            to: None,
+            check: None,
+            found: None,
+            is_early: false,
+            is_retry: false,
+        }
     }
 }
 
@@ -138,6 +153,7 @@ impl Process {
             to: Some(to),
             check: self.commands.take_seed(to),
             found: self.streams.found.take(),
+            is_retry: self.streams.retried.take() == Some(to),
             is_early: step.now < self.streams.period_end
                 && self.streams.returns < MERGE_RETURNS
                 && self.table.changed_at < step.now
@@ -216,16 +232,21 @@ impl Process {
                 self.probes.on_tcp_ack(seq_no);
                 self.contest.iter_mut().for_each(|it| it.on_ack(seq_no));
             }
-            (Role::Attempt(member), _) => {
+            (Role::Attempt(member) | Role::Retry(member), _) => {
                 let (has_dialed, name) = (!step.outputs.dials.is_empty(), step.name(member));
-                let joins = self.on_found(member, ack.payload, step);
+                let is_retry = matches!(role, Role::Retry(_));
+                let joins = if is_retry {
+                    joins_remembered(ack.payload)
+                } else {
+                    self.on_found(member, ack.payload)
+                };
                 ensure!(
-                    joins.is_none_or(|it| it == has_dialed),
+                    joins == has_dialed,
                     "{} {name}, which has answered with the standing {:?}",
                     if has_dialed { "joins" } else { "does not join" },
                     ack.payload.and_then(<[u8]>::first)
                 );
-                self.streams.found = self.absent_at(member).filter(|_| has_dialed).map(|_| member);
+                self.streams.found = (has_dialed && !is_retry).then_some(member);
             }
             _ => {}
         }
@@ -257,10 +278,11 @@ impl Process {
             .as_ref()
             .filter(|it| it.kind() == MessageType::Ping)
             .and_then(|it| swim::decode_ping(it.body()).ok());
+        let by_name = if self.streams.open[&id].is_retry { Role::Retry } else { Role::Attempt };
         let role = match ping {
             Some(ping) => (step.pool.find(ping.node))
                 .filter(|_| ping.seq_no == STANDING)
-                .map_or(Role::Ping(ping.seq_no), Role::Attempt),
+                .map_or(Role::Ping(ping.seq_no), by_name),
             None => Role::PushPull { is_join: self.check_state(sent.as_ref(), step)? },
         };
         ensure!(
@@ -309,7 +331,7 @@ impl Process {
             (Role::Inbound, MessageType::User) => {
                 transfers::check_received(id, &message, reply.as_ref(), step)?
             }
-            (Role::Ping(_) | Role::Attempt(_), MessageType::Ack) => {
+            (Role::Ping(_) | Role::Attempt(_) | Role::Retry(_), MessageType::Ack) => {
                 self.on_stream_ack(id, role, message.body(), step)?
             }
             (Role::Inbound, MessageType::PushPull) => {
@@ -346,9 +368,7 @@ impl Process {
         if !is_join {
             self.streams.period_end = step.now + period(self.table.len(), step);
         }
-        // The retry of a member of the snapshot begins with the same ping as a healing attempt, but is an ordinary join.
-        let is_retry = step.has(&|it| matches!(it, Effect::Trace(Trace::RejoinEnded { .. })));
-        let absent = found.filter(|_| !is_retry).and_then(|it| self.absent_at(it));
+        let absent = found.and_then(|it| self.absent_at(it));
         ensure!(
             absent.is_none_or(|to| step.outputs.dials.contains(&to)),
             "does not fetch the refutation of a member that it has found again"
