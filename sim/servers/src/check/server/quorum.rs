@@ -294,14 +294,12 @@ impl Survey<'_> {
                 && self.knows_role(observer, subject)
     }
 
-    /// Whether gossip has told the observer that a host has become a server again. Until then a leader takes it for a client.
+    /// Whether gossip has told the observer which server runs on a host. Until then a leader takes it for the client or the
+    /// server that ran there before. If both processes have reached the same incarnation, only a push/pull corrects that.
     fn knows_role(&self, observer: NodeIndex, subject: NodeIndex) -> bool {
-        let world = self.stage.scene;
-        let id_tag = |at: NodeIndex| {
-            let member = world.nodes[at as usize].as_ref()?.member(NodeId(subject), world.pool)?;
-            tags::decode(&member.profile.meta).get("id").map(str::to_owned)
-        };
-        !self.truth.host(subject).was_client || id_tag(observer) == id_tag(subject)
+        let [seen, own] = [observer, subject].map(|it| self.tags(it, subject));
+        let id = |meta: Option<&[u8]>| tags::decode(meta?).get("id").map(str::to_owned);
+        seen == own || id(seen) == id(own)
     }
 
     /// The tags of a member in another's gossip. Only they say that a host has become a server, and which one.
