@@ -1,4 +1,4 @@
-//! The engine's way to the codec of checkpoints.
+//! Calls the codec of checkpoints for the engine.
 //!
 //! `core` marks the codec's entry points `#[inline]`, so the crate that calls them compiles it. Optimizing it with the engine costs
 //! a tenth of the first build, and a run uses it at most a few times. This crate is the only unoptimized one below the engine.
