@@ -340,7 +340,8 @@ pub enum ServerFact {
     /// An operator confirms the move of this running server.
     #[doc(hidden)]
     MoveConfirmed,
-    /// The rate limit of a server has refused a blocking query or a subscription of this host.
+    /// The rate limit of a server has refused a blocking query or a subscription of this host. A client agent also gets this fact
+    /// if the leader has refused one of a follower at which that client waits.
     #[doc(hidden)]
     QueryRefused,
     /// This moved server is the first to go on under a new cluster id.

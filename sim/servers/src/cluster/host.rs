@@ -128,8 +128,8 @@ pub(super) struct Process {
     pub(super) arrival: Option<Charge>,
     /// The refusals of this step that do not belong to `arrival`.
     pub(super) late_refusals: Vec<Charge>,
-    /// Under rate limits: the calls that block at a server.
-    pub(super) queries: BTreeSet<u64>,
+    /// Under rate limits: the calls that block at a server, with their links.
+    pub(super) queries: BTreeMap<u64, LinkId>,
     pub(super) is_provisioning: bool,
     /// `None` without `auto_encrypt`.
     pub(super) tls: Option<Box<Tls>>,

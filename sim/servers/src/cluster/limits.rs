@@ -99,10 +99,14 @@ impl Cluster {
             return self.note_response(host, response, context);
         }
         let it = &mut self.hosts[host as usize];
-        if let Output::Send(_, Message::Call(id, request, _)) = output
+        if let Output::Send(link, Message::Call(id, request, _)) = output
             && let Some(process) = it.process.as_mut().filter(|_| blocks(request))
         {
-            process.queries.insert(*id);
+            process.queries.insert(*id, *link);
+        }
+        // A server does not answer a cancelled call.
+        if let (Output::Send(_, Message::Cancel(id)), Some(process)) = (output, &mut it.process) {
+            process.queries.remove(id);
         }
         if let Output::Send(_, Message::Call(_, request, _)) = output
             && let Some(process) = it.process.as_mut().filter(|it| it.agent.server().is_none())
@@ -115,11 +119,29 @@ impl Cluster {
     }
 
     /// A server's reply to a call of this host has arrived.
-    pub(super) fn note_reply(&mut self, host: NodeIndex, id: u64, response: &RpcResponse) {
-        if self.process(host).is_some_and(|it| it.queries.remove(&id))
-            && refusal(response).is_some()
-        {
-            self.facts.emit(host, ServerFact::QueryRefused);
+    pub(super) fn note_reply(
+        &mut self,
+        host: NodeIndex,
+        id: u64,
+        response: &RpcResponse,
+        context: &Context<'_>,
+    ) {
+        let was_query = self.process(host).is_some_and(|it| it.queries.remove(&id).is_some());
+        if !was_query || refusal(response).is_none() {
+            return;
+        }
+        self.facts.emit(host, ServerFact::QueryRefused);
+        // A follower repeats a query that it has forwarded, and does not tell the client that waits for it.
+        for (client, it) in (0..).zip(&self.hosts) {
+            let Some(process) = it.process.as_ref().filter(|it| it.agent.server().is_none()) else {
+                continue;
+            };
+            let links = process.queries.values().filter_map(|link| process.links.get(link));
+            let mut peers =
+                links.filter_map(|&(link, side)| self.links.peer(link, side, context.fabric));
+            if peers.any(|(server, _)| server == host) {
+                self.facts.emit(client, ServerFact::QueryRefused);
+            }
         }
     }
 

@@ -119,7 +119,7 @@ impl Cluster {
                 self.note_arrival(host, request, context);
             }
             Readable::Receive(_, _, Some(Message::Reply(id, response))) => {
-                self.note_reply(host, *id, response)
+                self.note_reply(host, *id, response, context)
             }
             Readable::Accept(..) | Readable::Connected(..) | Readable::Receive(..) => {}
         }

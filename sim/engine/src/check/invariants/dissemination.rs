@@ -7,6 +7,7 @@
 //! to be coalesced, and those that only a catch-up brings, after a newer such event of their name.
 
 mod clusters;
+mod foreign_joins;
 mod paths;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ use crate::check::sides::Exemption;
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage, views};
 use crate::fact::{Arrived, Fact, Moment};
 use clusters::Clusters;
+use foreign_joins::{ForeignJoins, stranger_at};
 use paths::Stall;
 
 /// The longest pause between two comparisons of the views with the truth.
@@ -69,8 +71,7 @@ pub(super) struct Checker {
     joins: BTreeSet<(NodeIndex, u64)>,
     /// The joins that were under way at the first merge of a process. It is a member once they have ended.
     first_joins: BTreeSet<(NodeIndex, u64)>,
-    /// The joins of a peer that has forgotten the host's cluster, or has never known it.
-    foreign_joins: BTreeSet<(NodeIndex, u64)>,
+    foreign_joins: ForeignJoins,
     /// The hosts that have left, until a peer of their next process has seen an event. Other peers do not count as its first.
     returning: Set<NodeIndex>,
     /// When each process accepted its first event, and the peer whose state brought it, if one did.
@@ -136,7 +137,7 @@ impl Checker {
     /// A command has ended: a join, or the sending of an event.
     fn done(&mut self, moment: Moment, op: u64, result: &Result<Reply, OpError>, stage: Stage<'_>) {
         let node = moment.node;
-        if self.foreign_joins.remove(&(node, op)) && result.is_ok() {
+        if self.foreign_joins.end(node, op) && result.is_ok() {
             self.open.values_mut().for_each(|sent| _ = sent.outsiders.set(node, true));
         }
         if self.joins.remove(&(node, op)) && result.is_ok() {
@@ -417,9 +418,8 @@ impl GossipChecker for Checker {
                 self.open.values_mut().for_each(|sent| sent.forget(node));
             }
             Fact::Asked { op, command: Command::Join { seeds, replay_events } } => {
-                let is_foreign = !replay_events
-                    && seeds.iter().any(|it| clusters::is_stranger(node, *it, stage));
-                self.foreign_joins.extend(is_foreign.then_some((node, *op)));
+                let strangers = seeds.iter().filter_map(|it| stranger_at(*it, node, stage));
+                self.foreign_joins.begin(node, *op, strangers.filter(|_| !replay_events));
             }
             Fact::Asked { op, command } => {
                 self.joins.remove(&(node, *op));
@@ -442,6 +442,9 @@ impl GossipChecker for Checker {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
                 let first = self.first_events.get_mut(&node).filter(|it| it.0 == at);
                 first.into_iter().for_each(|it| it.1 = Some(peer));
+                if *join {
+                    self.foreign_joins.merged(node, peer);
+                }
                 self.reach(node, self.reached_by(peer, stage));
                 self.allow_skip([node, peer], is_entering, *join, stage);
                 self.merged(moment, peer, stage);

@@ -65,6 +65,23 @@ fn scope(request: &Request) -> Option<u8> {
     }
 }
 
+/// Whether a read asks for a service or a node that does not exist. An empty answer does not show that, because a filter may cause it.
+fn lacks_subject(request: &Request, rows: &[Row]) -> bool {
+    match *request {
+        Request::Read(Read::Node(node) | Read::NodeChecks(node)) => {
+            rows.iter().all(|it| it.id != Id::Node(node))
+        }
+        Request::Read(
+            Read::Instances(service, _)
+            | Read::Health { service, .. }
+            | Read::ServiceChecks(service),
+        ) => {
+            !rows.iter().any(|it| matches!(it.data, Data::Service { name, .. } if name == service))
+        }
+        _ => false,
+    }
+}
+
 impl Rules<'_> {
     pub(super) fn judge(&self, aspect: Aspect, call: &Call) -> Ruling {
         match (aspect, call.reply(), &call.blocking) {
@@ -224,9 +241,8 @@ impl Rules<'_> {
         let (scope, periods) = (scope(&call.request)?, self.timeline.between(since, call.ended));
         let is_unchanged = periods.iter().all(|it| it.gap.is_none() && it.changes & scope == 0);
         // A sweep raises the index of the services and nodes that do not exist.
-        let may_be_swept = scope == CATALOG
-            && reply.rows().is_empty()
-            && self.history.first_sweep.is_some_and(|it| it <= call.ended);
+        let may_be_swept = self.history.first_sweep.is_some_and(|it| it <= call.ended)
+            && self.timeline.admits(since, call.ended, |rows| lacks_subject(&call.request, rows));
         (is_unchanged && !may_be_swept && call.index > blocking.index)
             .then(|| "although its data has not changed".to_owned())
     }

@@ -21,10 +21,12 @@ type Timed = (u64, ServerFact);
 fn judge(name: &str, facts: impl IntoIterator<Item = Timed>) -> Standing {
     let mut stand = Stand::new(name);
     stand.serve(0);
+    let mut end = 100;
     for (at, fact) in facts {
+        end = end.max(at);
         stand.observe(at, if matches!(fact, ServerFact::Api(_)) { 3 } else { 0 }, &fact);
     }
-    stand.verdict(100).0
+    stand.verdict(end).0
 }
 
 fn call(at: u64, request: Request, reply: Reply) -> ApiCall {
@@ -195,4 +197,18 @@ fn a_blocking_query_returns_at_a_change_or_its_wait() {
         ],
         [Fail; 4]
     );
+}
+
+#[test]
+fn a_sweep_raises_only_the_index_of_a_node_that_does_not_exist() {
+    let history = |node| {
+        let rows = vec![(Id::Node(0), Data::Node { address: 1, zone: 0 })];
+        let register = call(1, Request::Register { rows, skips_node_update: false }, DONE);
+        let known = Reply::Rows(Vec::new());
+        let read = call(700, Request::Read(Read::NodeChecks(node)), known.clone());
+        let blocking =
+            Some(Blocking { index: 10, wait: 16 * SECOND, known, known_began: 699 * SECOND });
+        judge("wakeups", [instant(register), until(710, ApiCall { blocking, index: 11, ..read })])
+    };
+    assert_eq!([history(1), history(0)], [Pass, Fail]);
 }

@@ -79,11 +79,7 @@ impl Checker {
             return None;
         }
         let (host, (_, led)) = (truth.host(query.host), truth.stable_leader()?);
-        // A follower that forwards a client's query repeats it in the client's place.
-        let may_carry =
-            |node: NodeIndex| node == query.host || !host.is_server && truth.host(node).is_server;
-        let refusals = self.refused_at.iter().filter(|(node, _)| may_carry(**node));
-        let refused = refusals.map(|(_, at)| *at).max().unwrap_or(0);
+        let refused = self.refused_at.get(&query.host).copied().unwrap_or(0);
         let changed = query.restored_at.or(query.outdated_since)?.max(refused);
         let stable = host.reached_since?.max(host.misled_at).max(led);
         let mut deadline = changed.max(stable).saturating_add(truth.deadline(2));
@@ -228,6 +224,16 @@ mod tests {
             asleep.tick(17).first(),
             "the blocking query of host4 on key a with index 5 still waits 7 s after a change"
         );
+    }
+
+    #[test]
+    fn a_refusal_postpones_only_the_queries_of_its_host() {
+        let after_a_refusal_of = |host| {
+            let mut stand = waiting();
+            stand.observe(10, 0, &changed(6, 60)).observe(15, host, &ServerFact::QueryRefused);
+            stand.tick(17).standing()
+        };
+        assert_eq!([3, 1].map(after_a_refusal_of), [Standing::Unknown, Standing::Fail]);
     }
 
     #[test]

@@ -81,18 +81,23 @@ impl ClusterChecker for Checker {
         let ServerFact::Membership { voters, learners } = fact else { return };
         let had_learners = std::mem::replace(&mut self.had_learners, !learners.is_empty());
         let Some(before) = truth.membership.history().nth(1) else { return };
-        let asked = Vec::from_iter(self.removals.iter().map(|it| it.0));
         finding.exercise();
         // A learner replaces a silent voter, which goes first.
         if had_learners || !learners.is_empty() || voters.len() >= before.len() {
             return;
         }
-        let gone = before.iter().filter(|it| !voters.contains(it) && !asked.contains(it));
-        let gone = gone.map(|it| truth.host(*it));
-        for host in gone.filter(|host| !host.has_retired) {
+        for &node in before.iter().filter(|it| !voters.contains(it)) {
+            let host = truth.host(node);
             let is_well =
                 host.linked_since.is_some_and(|since| moment.at - since > truth.deadline(0));
-            if is_well || (voters.len() as u64) < voters_min(truth, u32::min) {
+            let is_needed = is_well || (voters.len() as u64) < voters_min(truth, u32::min);
+            if host.has_retired || !is_needed {
+                continue;
+            }
+            // A request explains one removal that autopilot could not have made.
+            if let Some(request) = self.removals.iter().position(|it| it.0 == node) {
+                self.removals.remove(request);
+            } else {
                 finding.violate(moment.at, || format!("{} was removed, although it has not left and nobody replaces it; {} voters remain", host.name, voters.len()));
             }
         }
@@ -153,6 +158,18 @@ mod tests {
         let mut stand = Stand::new("membership");
         assert_eq!(stand.observe(1, 0, &of(2)).serve(1).tick(1).tick(15).first(), "");
         assert!(stand.tick(30).first().starts_with("host3 runs and reaches the leader"));
+    }
+
+    #[test]
+    fn a_request_of_an_operator_explains_one_removal() {
+        let of = |count| ServerFact::Membership { voters: (0..count).collect(), learners: vec![] };
+        let mut stand = Stand::new("membership");
+        stand.observe(1, 0, &of(3)).observe(2, 2, &ServerFact::RemovalAsked);
+        stand.observe(3, 0, &of(2)).observe(4, 0, &of(3)).observe(5, 0, &of(2));
+        assert!(stand.first().starts_with("host3 was removed"));
+        let mut stand = Stand::new("membership");
+        stand.observe(1, 0, &of(3)).observe(2, 2, &ServerFact::RemovalAsked);
+        assert_eq!(stand.observe(3, 0, &of(2)).first(), "");
     }
 
     #[test]

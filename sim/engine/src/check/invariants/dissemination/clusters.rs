@@ -1,8 +1,5 @@
 //! Which processes are members of one cluster: those that a chain of push/pulls connects.
 
-use std::net::SocketAddr;
-
-use uwasa_core::trace::MemberStatus;
 use uwasa_sim_scenario::{NodeIndex, Start};
 
 use crate::check::{Map, Set, Stage};
@@ -56,17 +53,4 @@ impl Clusters {
         self.parents.extend((own != its).then_some((own.max(its), own.min(its))));
         self.new.remove(&node)
     }
-}
-
-/// Whether the agent at `seed` lists neither this host nor any of its members, except as left. A join then skips that agent's
-/// events (docs/agent/events.md, "Missed events"), even if both were once in one cluster.
-pub(super) fn is_stranger(host: NodeIndex, seed: SocketAddr, stage: Stage<'_>) -> bool {
-    let scene = stage.scene;
-    let node = |index: NodeIndex| scene.nodes[index as usize].as_ref();
-    let peer = scene.fabric.topology.resolve(host, seed).and_then(|it| node(it.node));
-    node(host).zip(peer).is_some_and(|(own, peer)| {
-        let mut listed =
-            own.members(scene.pool).filter_map(|it| peer.member_status(it.profile.node));
-        listed.all(|it| it == MemberStatus::Left)
-    })
 }
