@@ -74,6 +74,8 @@ pub(super) struct Checker {
     foreign_joins: ForeignJoins,
     /// The hosts that have left, until a peer of their next process has seen an event. Other peers do not count as its first.
     returning: Set<NodeIndex>,
+    /// The greatest Lamport time that each host had reached when its last process ended.
+    reached_before: Map<NodeIndex, u64>,
     /// When each process accepted its first event, and the peer whose state brought it, if one did.
     first_events: Map<NodeIndex, (Nanos, Option<NodeIndex>)>,
     clusters: Clusters,
@@ -192,6 +194,14 @@ impl Checker {
         let is_returning = stage.phase.is_live(host) && self.returning.remove(&host);
         // The peer has written its state before it merged the events of this host.
         let was_empty = self.first_events.get(&peer).is_some_and(|it| it.1 == Some(host));
+        let has_events =
+            stage.scene.nodes[peer as usize].as_ref().is_none_or(|it| it.info().event_time > 1);
+        if is_returning && has_events && !self.has_first_events_of(peer, host, stage) {
+            // The host cannot tell the events that it has missed since its return from those that it ran before its leave.
+            let last = self.reached_before.get(&host).copied().unwrap_or(0);
+            let old = self.open.iter_mut().take_while(|(id, _)| id.0 <= last);
+            old.for_each(|(_, sent)| _ = sent.outsiders.set(host, true));
+        }
         let peer = stage.scene.nodes[peer as usize].as_ref();
         // A host that has left is outside that peer's cluster, even if it has met others since.
         let has_left =
@@ -204,11 +214,17 @@ impl Checker {
             || is_entering
         {
             self.raise_floor(host, stage);
-            let has_no_events = self.floors[&host] <= 1
-                || was_empty && is_first
-                || peer.is_some_and(|it| it.info().event_time <= 1);
+            let has_no_events = self.floors[&host] <= 1 || was_empty && is_first || !has_events;
             self.returning.extend((is_returning && has_no_events).then_some(host));
         }
+    }
+
+    /// Whether a host has had all of the peer's events with Lamport time 1, which shows that the peer has begun to count again.
+    fn has_first_events_of(&self, peer: NodeIndex, host: NodeIndex, stage: Stage<'_>) -> bool {
+        let has = |id: &Id, node| self.had_at(id, node, stage).is_some();
+        let first = self.had.keys().take_while(|id| id.0 <= 1);
+        let mut of_peer = first.filter(|id| has(id, peer)).peekable();
+        of_peer.peek().is_some() && of_peer.all(|id| has(id, host))
     }
 
     /// A push/pull does not say whether an event is coalescable, so a newer coalescable one of its name may replace it, if a
@@ -412,6 +428,7 @@ impl GossipChecker for Checker {
                 let forgets = !stage.scene.scenario.config.rejoin_after_leave;
                 self.floors.remove(&node);
                 self.first_events.remove(&node);
+                self.reached_before.extend(self.reached.get(&node).map(|it| (node, *it)));
                 self.returning
                     .extend((forgets && matches!(fact, Fact::LeaveAsked)).then_some(node));
                 self.joins.retain(|(host, _)| *host != node);
