@@ -39,7 +39,7 @@ enum Role {
     Ping(u32),
     /// A ping by name that asks for the standing.
     Attempt(NodeId),
-    /// The same ping to a member of the snapshot. One ordinary join follows it.
+    /// The same ping to a member of the snapshot. One ordinary join follows it, unless the peer is a stranger.
     Retry(NodeId),
     PushPull {
         is_join: bool,

@@ -86,7 +86,7 @@ impl ClusterChecker for Checker {
             let cause = if host.is_rewound {
                 "it has taken no entry since the rollback"
             } else {
-                "a server does not run on its data"
+                "a server does not run on its data, or the others lack its tags"
             };
             let why = truth.unseen.map_or(cause.into(), |it| {
                 let status = it.2.map_or("unknown or at another address", |it| it.as_str());

@@ -129,7 +129,14 @@ impl Survey<'_> {
         };
         let sound: Vec<NodeIndex> = servers.iter().copied().filter(can_vote).collect();
         let around = |one: &NodeIndex| -> Vec<NodeIndex> {
-            sound.iter().copied().filter(|other| self.are_linked(*one, *other)).collect()
+            let linked = || sound.iter().copied().filter(|other| self.are_linked(*one, *other));
+            // The leader cannot add a new server before it has its tags. The others are a quorum without it meanwhile.
+            let is_known = |node: &NodeIndex| {
+                self.is_ideal
+                    || truth.membership.votes(*node)
+                    || linked().all(|other| self.has_id_tag(other, *node))
+            };
+            linked().filter(is_known).collect()
         };
         let is_stable = |group: &Vec<NodeIndex>| {
             let applied = group.iter().map(|node| truth.host(*node).applied).min().unwrap_or(0);
@@ -294,9 +301,13 @@ impl Survey<'_> {
                 && self.knows_role(observer, subject)
     }
 
-    /// Whether gossip has told the observer which server runs on a host. Until then a leader takes it for the client or the
-    /// server that ran there before. If both processes have reached the same incarnation, only a push/pull corrects that.
+    /// Whether gossip has told the observer that a host has become a server again. Until then a leader takes it for a client.
     fn knows_role(&self, observer: NodeIndex, subject: NodeIndex) -> bool {
+        !self.truth.host(subject).was_client || self.has_id_tag(observer, subject)
+    }
+
+    /// Whether the observer has the `id` tag of the agent that runs on a host now.
+    fn has_id_tag(&self, observer: NodeIndex, subject: NodeIndex) -> bool {
         let [seen, own] = [observer, subject].map(|it| self.tags(it, subject));
         let id = |meta: Option<&[u8]>| tags::decode(meta?).get("id").map(str::to_owned);
         seen == own || id(seen) == id(own)

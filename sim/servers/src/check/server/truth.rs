@@ -24,6 +24,8 @@ pub(crate) struct Host {
     pub(crate) state: HostState,
     /// Whether its agent is configured as a server.
     pub(crate) is_server: bool,
+    /// It was a server, and was then configured as a client.
+    pub(super) was_client: bool,
     /// The Raft cluster of its data directory.
     pub(crate) cluster: Option<u64>,
     /// Whether its server runs as a member of that cluster.
@@ -100,6 +102,7 @@ impl Host {
             name: name.to_owned(),
             state: HostState::Off,
             is_server,
+            was_client: false,
             cluster: None,
             has_replica: false,
             is_rewound: false,
@@ -439,6 +442,7 @@ impl Truth {
             ServerFact::Triggered(Trigger::Transfer) => {}
             ServerFact::Configured { is_server } => {
                 (host.is_server, host.has_retired) = (is_server, host.has_retired || !is_server);
+                host.was_client |= !is_server;
                 return self.disturb_all();
             }
             ServerFact::DiskFull(is_full) => host.disk_full = is_full,
