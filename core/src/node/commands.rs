@@ -51,6 +51,10 @@ impl Join {
     pub(super) fn new(seeds: Vec<SocketAddr>, replay_events: bool) -> Self {
         Self { seeds, replay_events, ..Self::default() }
     }
+
+    pub(super) fn seed(&self, place: usize) -> Option<SocketAddr> {
+        self.seeds.get(place).copied()
+    }
 }
 
 impl Joins {

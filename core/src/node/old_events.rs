@@ -8,6 +8,7 @@ mod legacy;
 use std::collections::BTreeSet;
 
 use super::Node;
+use super::sessions::Role;
 use crate::config::rule_table::Correction;
 use crate::pool::Pool;
 use crate::serf::state::OldEvents;
@@ -58,6 +59,17 @@ impl Node {
             || past.history_merges > 0
             // A common member shows that a member joins its own cluster.
             || join && self.joins.ignores_old_events()
+    }
+
+    /// Whether a new node dials its own address in this session, after gossip has told it of a member. A state does not name its
+    /// sender, so the node would take its own state for that of its first peer, and run the history that the real one brings.
+    pub(super) fn joins_itself(&self, role: Role, pool: &Pool) -> bool {
+        let Role::Join { op, place } = role else { return false };
+        let own = pool.profile(self.swim.own().profile).socket_addr();
+        self.serf.catch_up.is_new
+            && self.swim.has_peers()
+            && Correction::History.holds(self.config.rules())
+            && self.joins.asked.get(&op).and_then(|it| it.seed(place)) == Some(own)
     }
 
     /// Whether Serf would skip the events of this exchange.

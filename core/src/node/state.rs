@@ -8,6 +8,7 @@ use crate::layer::Action;
 use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::{PushPullHeader, PushPullNode};
 use crate::pool::{NodeId, Pool, Vsn};
+use crate::serf::state::Origin;
 use crate::stats::{DropReason, bump};
 use crate::swim::{RemoteEntry, RemoteVersions};
 use crate::trace::{MemberState, Trace};
@@ -102,7 +103,13 @@ impl Node {
     }
 
     /// Merges a remote state; false if it is refused, or its versions cannot live with ours.
-    pub(super) fn merge(&mut self, join: bool, state: &PushPull<'_>, turn: &mut Turn<'_>) -> bool {
+    pub(super) fn merge(
+        &mut self,
+        join: bool,
+        may_be_own: bool,
+        state: &PushPull<'_>,
+        turn: &mut Turn<'_>,
+    ) -> bool {
         if self.refusal(join, state).is_some() {
             self.stats.drop(DropReason::NotAllowed);
             return false;
@@ -128,7 +135,7 @@ impl Node {
             self.merge_entry(entry, *guess, turn);
         }
         if !state.user_state().is_empty() {
-            self.merge_user_state(join, state.user_state(), turn);
+            self.merge_user_state(join, may_be_own, state.user_state(), turn);
         }
         true
     }
@@ -194,7 +201,13 @@ impl Node {
         swim.merge_entry(&RemoteEntry { claim, state }, known, &mut cx);
     }
 
-    pub(super) fn merge_user_state(&mut self, join: bool, bytes: &[u8], turn: &mut Turn<'_>) {
+    pub(super) fn merge_user_state(
+        &mut self,
+        join: bool,
+        may_be_own: bool,
+        bytes: &[u8],
+        turn: &mut Turn<'_>,
+    ) {
         let state = match bytes.split_first() {
             Some((&number, body)) if number == SerfMessageType::PushPull as u8 => {
                 decode_state_knowing(body, |statuses| {
@@ -218,12 +231,15 @@ impl Node {
         }
         // Joins and departures of this exchange come before what the Serf state says about them.
         self.carry_out(turn);
-        let same = state.knows_statuses() && self.is_said(|_| true);
+        let origin = Origin {
+            has_same_statuses: state.knows_statuses() && self.is_said(|_| true),
+            is_self: may_be_own && state.clocks.event <= self.serf.events.time(),
+        };
         // What others hold about whoever comes back is of its earlier life: nobody forces that to leave again.
         let margin = if join { 0 } else { UNHEARD_LEAVES_MAX };
         let answer = self.joins.asked.is_empty().then_some(margin);
         let (serf, swim, mut cx) = self.serf(turn);
-        serf.merge_state(&state, old, same, answer, swim, &mut cx);
+        serf.merge_state(&state, old, origin, answer, swim, &mut cx);
     }
 
     /// Whether the own state is still as it was last written, and that was as `matches` says.

@@ -343,7 +343,7 @@ impl Node {
                 swim::decode_ack(message.body()).is_ok()
             }
             (_, MessageType::PushPull) if role.offers_state() => {
-                self.on_push_pull_reply(role.is_join(), message.body(), turn)
+                self.on_push_pull_reply(role, message.body(), turn)
             }
             _ if role.offers_state() => {
                 // An error reply, mostly: the peer cannot read us, or refuses us.
@@ -516,7 +516,9 @@ impl Node {
         // Answered before merging: a joining node does not find itself in the first reply.
         let join = state.header.join;
         self.send_state(id, false, join, turn);
-        let merged = self.merge(join, &state, turn);
+        let may_be_own =
+            self.streams.sessions.values().any(|it| self.joins_itself(it.role, turn.pool));
+        let merged = self.merge(join, may_be_own, &state, turn);
         if merged && !self.joins.ignores_old_events() {
             self.settle_in(turn);
         }
@@ -527,9 +529,10 @@ impl Node {
         true
     }
 
-    fn on_push_pull_reply(&mut self, join: bool, body: &[u8], turn: &mut Turn<'_>) -> bool {
+    fn on_push_pull_reply(&mut self, role: Role, body: &[u8], turn: &mut Turn<'_>) -> bool {
+        let (join, may_be_own) = (role.is_join(), self.joins_itself(role, turn.pool));
         let merged = match swim::framed_push_pull(body) {
-            Ok(state) => self.merge(join, &state, turn),
+            Ok(state) => self.merge(join, may_be_own, &state, turn),
             Err(_) => {
                 self.stats.drop(DropReason::Decode);
                 false

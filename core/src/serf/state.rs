@@ -32,6 +32,15 @@ pub(crate) enum OldEvents {
     CatchUp,
 }
 
+/// What a node knows of the sender of a state.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin {
+    /// Its statuses are those that this node has itself.
+    pub(crate) has_same_statuses: bool,
+    /// It is this node, which is among its own seeds. That exchange does not make it a member of a cluster.
+    pub(crate) is_self: bool,
+}
+
 impl Serf {
     /// Appends the own state, Serf type byte included. `statuses`: the members' as they were written when they were the
     /// same. Returns how many bytes at its end they are.
@@ -76,13 +85,13 @@ impl Serf {
         encoder
     }
 
-    /// Merges a remote state. `same`: the statuses are those this node has itself. `answer`: how many Lamport times an answer to
-    /// an unheard leave leaves out; `None`: this node will announce itself in any case.
+    /// Merges a remote state. `answer`: how many Lamport times an answer to an unheard leave leaves out; `None`: this node
+    /// will announce itself in any case.
     pub(crate) fn merge_state(
         &mut self,
         state: &State<'_>,
         old: OldEvents,
-        same: bool,
+        origin: Origin,
         answer: Option<u64>,
         swim: &mut Swim,
         cx: &mut SwimCx<'_>,
@@ -101,7 +110,7 @@ impl Serf {
         if !sane {
             cx.stats.drop(DropReason::LamportTime);
         }
-        if !same || state.left_members().next().is_some() {
+        if !origin.has_same_statuses || state.left_members().next().is_some() {
             let unheard = self.merge_statuses(state, swim, cx);
             if unheard
                 && let Some(margin) = answer
@@ -124,7 +133,7 @@ impl Serf {
             self.merge_events(state, old, cx);
         }
         // A seed list may name this node itself.
-        if swim.has_peers() && sane {
+        if swim.has_peers() && !origin.is_self && sane {
             self.queries.on_peer_state(clocks.query);
             if cx.config.rules().catch_up_events {
                 self.end_catch_up((old == OldEvents::CatchUp).then_some(missed), cx);

@@ -112,3 +112,22 @@ fn a_flood_at_a_newcomer_is_bounded() {
     wire.run(seconds(1));
     assert_eq!(wire.user_events(0), 512, "the newest, each once");
 }
+
+#[test]
+fn a_restarted_seed_does_not_take_its_own_state_for_that_of_its_first_peer() {
+    let mut wire = cluster(rules::config(Options::lan(), |_| {}), 3);
+    wire.command(1, event("before"));
+    wire.run(seconds(5));
+    wire.crash(0);
+    wire.start(0, 2);
+    wire.events.clear();
+    // Gossip tells it of a member before it dials its seeds.
+    wire.command(1, Command::SetTags(crate::tags::Tags::from_iter([("role", "web")])));
+    wire.run(Duration::from_millis(500));
+    assert!(wire.nodes[0].as_ref().expect("running").swim.has_peers());
+    wire.command(0, Command::Join { seeds: vec![addr(0)], replay_events: false });
+    wire.run(seconds(120));
+    wire.command(1, event("after"));
+    wire.run(seconds(3));
+    assert_eq!(names(&wire, 0), ["after"]);
+}

@@ -1,5 +1,7 @@
 //! Which earlier events and queries a process takes: docs/protocol.md, "Newcomers" and "Missed events".
 
+use std::net::SocketAddr;
+
 use uwasa_core::collections::Order as _;
 use uwasa_core::config::Config;
 use uwasa_core::event::UserEvent;
@@ -32,6 +34,8 @@ pub(super) struct Arrival {
     knows_queries: bool,
     /// The query clock of the first peer whose state it has merged.
     first_query: Option<u64>,
+    /// The event clock of a new node while the state that it reads may be its own.
+    own_clock: Option<u64>,
 }
 
 /// What a merge does with the peer's events.
@@ -109,6 +113,7 @@ impl Arrival {
             is_sought: false,
             before_leave: Some(saved.newest_event).filter(|it| is_foreign && *it > saved.clocks[1]),
             knows_queries: config.snapshot && saved.has_members(),
+            own_clock: None,
             first_query: is_warm.then_some(0),
         }
     }
@@ -213,10 +218,22 @@ impl Process {
         self.tell_event(UserEvent { coalesce: message.coalesce, ..event }, false, step)
     }
 
-    /// A state was merged.
-    pub(super) fn on_arrived(&mut self, state: &State<'_>, step: &Step<'_>) {
+    /// A message has arrived on a stream. `dialed` is its address, unless the node has accepted it.
+    pub(super) fn note_sender(&mut self, dialed: Option<SocketAddr>, step: &Step<'_>) {
+        let own = self.own().addr();
+        let may_be_own = self.arrival.is_new()
+            && Correction::History.holds(&step.rules)
+            && dialed.map_or(self.streams.is_open_to(own), |it| it == own)
+            && self.has_peers();
+        self.arrival.own_clock = may_be_own.then_some(self.events.clock);
+    }
+
+    /// A state was merged. Returns whether it was that of a peer.
+    pub(super) fn on_arrived(&mut self, state: &State<'_>, step: &Step<'_>) -> bool {
         self.arrival.before_leave.take_if(|_| state.clocks.event > 1);
-        if self.has_peers() {
+        let is_peer =
+            self.has_peers() && self.arrival.own_clock.is_none_or(|it| it < state.clocks.event);
+        if is_peer {
             let is_first = self.arrival.first_query.is_none() && !self.arrival.knows_events;
             self.arrival.first_query.get_or_insert(state.clocks.query);
             if step.rules.catch_up_events {
@@ -224,5 +241,6 @@ impl Process {
                 self.pipeline.record_skipped(skipped, is_first);
             }
         }
+        is_peer
     }
 }

@@ -312,6 +312,8 @@ impl Process {
             return Ok(());
         };
         let (role, found) = (std::mem::replace(&mut stream.role, Role::Over), stream.found);
+        let dialed = stream.to;
+        self.note_sender(dialed, step);
         ensure!(
             step.has(&|it| matches!(it, Effect::Finish(it) | Effect::Reset(it) if *it == id)),
             "keeps a stream open after its message"
@@ -556,8 +558,7 @@ impl Process {
         let arrived = self.arrival.withheld.len();
         self.arrival.withhold(&mut news, old, state.clocks.event);
         self.arrival.withheld[arrived..].iter().for_each(|it| _ = self.pipeline.note_arrival(it));
-        self.on_arrived(state, step);
-        if self.driver.listens && self.has_peers() {
+        if self.on_arrived(state, step) && self.driver.listens {
             old.check_report(state.clocks.event, &self.events, step)?;
         }
         if step.rules.ordered_events {
