@@ -133,9 +133,7 @@ impl Agent {
                         (read.wait, read.has_default_wait) = (1, false)
                     });
                 }
-                // The rate limit applies only to a first attempt.
-                (task.attempt, task.until) =
-                    (reader.is_charged.into(), self.now.plus_nanos(task.hold));
+                (task.is_charged, task.until) = (reader.is_charged, self.now.plus_nanos(task.hold));
                 self.attempt(task);
             }
             Exit::Busy(text) => {

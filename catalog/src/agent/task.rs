@@ -142,6 +142,8 @@ pub(super) struct Task {
     pub(super) cache: Option<CacheStatus>,
     pub(super) account: Option<Account>,
     pub(super) attempt: u16,
+    /// It has passed this agent's rate limit as the reader of a view.
+    pub(super) is_charged: bool,
     pub(super) wait: Wait,
 }
 
@@ -329,6 +331,7 @@ impl Agent {
             cache: None,
             account: None,
             attempt: 0,
+            is_charged: false,
             wait: Wait::Retry,
         })
     }

@@ -136,7 +136,7 @@ impl Agent {
 
     /// Limits a call that a client is about to send. Its retries are free. `None`: it has been refused.
     pub(super) fn meter_call(&mut self, task: Box<Task>) -> Option<Box<Task>> {
-        if self.is_server() || task.attempt > 0 {
+        if self.is_server() || task.attempt > 0 || task.is_charged {
             return Some(task);
         }
         let refusal = match Endpoint::of(&task.request) {
