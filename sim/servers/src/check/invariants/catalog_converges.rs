@@ -25,6 +25,10 @@ const RETRY: Nanos = 3 * SECOND;
 /// The longest that a request waits for the catalog.
 const WAIT_MAX: Nanos = 3 * SECOND;
 
+/// The longest pauses between two scans of the members while a server is leaving, and while a client is.
+const SERVER_SCAN: Nanos = 4 * SECOND;
+const SCAN: Nanos = 60 * SECOND;
+
 /// The `serfHealth` of a node; `None` stands for a node that is not registered.
 #[derive(Debug, Default)]
 struct SerfHealth {
@@ -35,6 +39,20 @@ struct SerfHealth {
     demanded: Option<Option<Health>>,
     /// The catalog has moved away from that, which only the periodic pass may notice.
     has_drifted: bool,
+    /// Since when the leader has seen it as leaving, and when it will have noticed an end of that.
+    leaving_since: Option<Nanos>,
+    scanned_at: Nanos,
+}
+
+impl SerfHealth {
+    /// Gossip has no event for a leaving member that turns out to be alive. The leader finds that by scans, whose pauses double.
+    fn follow_leave(&mut self, at: Nanos, is_leaving: bool, is_server: bool) {
+        if let Some(since) = self.leaving_since {
+            let pause = if is_server { SERVER_SCAN } else { SCAN.min(at - since + 2 * SECOND) };
+            self.scanned_at = at + pause;
+        }
+        self.leaving_since = is_leaving.then(|| self.leaving_since.unwrap_or(at));
+    }
 }
 
 #[derive(Debug, Default)]
@@ -118,6 +136,7 @@ impl Checker {
         for (node, host) in (0..).zip(&truth.hosts) {
             let it = self.members.entry(node).or_default();
             let before = it.wanted.take();
+            it.follow_leave(at, host.gossip == Some(MemberStatus::Leaving), host.is_server);
             let mut twins = truth.servers().filter(|(other, it)| {
                 host.moved_from == Some(*other)
                     || it.moved_from == Some(node) && host.gossip == Some(MemberStatus::Alive)
@@ -143,7 +162,8 @@ impl Checker {
             let own = self.nodes.get(&node).filter(|_| node == leader);
             let start =
                 own.map_or(led + RETRY, |it| it.recovered(led, truth.plan.agent.rpc_hold_timeout));
-            let due = start.max(since) + if it.has_drifted { FULL_SYNC } else { 0 };
+            let scanned = if wanted == Some(Health::Passing) { it.scanned_at } else { 0 };
+            let due = start.max(since).max(scanned) + if it.has_drifted { FULL_SYNC } else { 0 };
             if due.max(self.reconciled.0) >= latest {
                 it.wanted = Some((wanted, since));
                 continue;

@@ -20,6 +20,10 @@ const NOTICE: Nanos = 6 * SECOND;
 struct Client {
     /// The CA of its certificate, and since when it has had that.
     held: Option<(u128, Nanos)>,
+    /// When it has sent its last request, and the one that has brought its certificate. The lifetime begins at the server, and
+    /// the answer may take seconds.
+    asked_at: Nanos,
+    ordered_at: Nanos,
     /// A server has refused a connection since, or it has dialled without a certificate.
     was_refused: bool,
     started_at: Nanos,
@@ -103,7 +107,9 @@ impl Checker {
                 });
             }
             CertificateFact::Asks => {
-                let ((_, since), lifetime) = (it.held?, truth.plan.guards.certificate_lifetime?);
+                it.asked_at = at;
+                let since = it.held.map(|_| it.ordered_at)?;
+                let lifetime = truth.plan.guards.certificate_lifetime?;
                 // A server that lags may show it a former CA.
                 let has_reason = it.was_refused || self.cas > 0 || clocks_right_since(truth) > 0;
                 let is_early = !has_reason && at - since < lifetime / 2 - SECOND;
@@ -112,7 +118,9 @@ impl Checker {
                 });
             }
             CertificateFact::Refused => it.was_refused = true,
-            CertificateFact::Holds(root) => (it.held, it.was_refused) = (Some((root, at)), false),
+            CertificateFact::Holds(root) => {
+                (it.held, it.ordered_at, it.was_refused) = (Some((root, at)), it.asked_at, false)
+            }
             CertificateFact::Lacks(_) => {}
         }
         None

@@ -22,6 +22,8 @@ const LOSS_MAX: u32 = 100_000;
 const LOSSY_STEP: Nanos = 100 * uwasa_core::time::MILLISECOND;
 /// The delay of a link that works is at most this part of an election timeout.
 const ELECTION_PART: u64 = 5;
+/// A client takes its cluster for down when that has shown it no leader for this long.
+const DOWN_AFTER: Nanos = 10 * uwasa_core::time::SECOND;
 
 /// Updates since when each host has been served, and what the leader's gossip says of it.
 pub(crate) fn assess(truth: &mut Truth, at: Nanos, stage: Stage<'_>) {
@@ -214,11 +216,15 @@ impl Survey<'_> {
             && quorum.iter().all(is_known)
     }
 
-    /// Whether a client takes a frozen server for alive, whose kernel keeps the connection open.
+    /// Whether a client takes a frozen server for alive, whose kernel keeps the connection open. After a move, a dead original that
+    /// it takes for alive has the same effect until its cluster counts as down (docs/consul/two-clusters.md).
     fn is_misled(&self, node: NodeIndex) -> bool {
+        let now = self.stage.scene.fabric.now;
+        let is_moving = self.truth.succeeded_at.is_some_and(|at| now < at + DOWN_AFTER);
         !self.truth.host(node).is_server
             && self.truth.servers().any(|(server, host)| {
-                matches!(host.state, HostState::Paused | HostState::Blocked)
+                let is_frozen = matches!(host.state, HostState::Paused | HostState::Blocked);
+                (is_frozen || is_moving && host.state != HostState::Up)
                     && host.is_server
                     && self.sees_alive(node, server)
             })

@@ -174,6 +174,8 @@ pub(crate) struct Truth {
     term: u64,
     /// When a restore or another cluster last replaced the state store.
     pub(crate) replaced_at: Option<Nanos>,
+    /// When moved servers last took a new cluster id.
+    pub(super) succeeded_at: Option<Nanos>,
     /// Whether a backup was restored in the current cluster.
     pub(crate) is_restored: bool,
     /// A server of an earlier cluster runs, so a client may talk to either cluster.
@@ -210,6 +212,7 @@ impl Truth {
             leader: None,
             term: 0,
             replaced_at: None,
+            succeeded_at: None,
             is_restored: false,
             unseen: None,
             abandoned: None,
@@ -365,6 +368,7 @@ impl Truth {
                 (host.lacks_certificate, host.served_since, host.reached_since) =
                     (lacks, None, None);
             }
+            ServerFact::NewClusterId => self.succeeded_at = Some(at),
             ServerFact::MoveConfirmed => self.hosts[node as usize].is_confirmed = true,
             _ => self.observe_host(at, node, fact),
         }
