@@ -133,6 +133,8 @@ impl Agent {
                         (read.wait, read.has_default_wait) = (1, false)
                     });
                 }
+                // Waiting in a view counts as an attempt, so that a refusal by the server does not end the query.
+                task.attempt = reader.has_waited.into();
                 (task.is_charged, task.until) = (reader.is_charged, self.now.plus_nanos(task.hold));
                 self.attempt(task);
             }

@@ -39,6 +39,8 @@ pub(in crate::agent) struct Reader {
     pub(super) is_miss: bool,
     /// It has passed this agent's rate limit.
     pub(in crate::agent) is_charged: bool,
+    /// It has waited in a view for a change.
+    pub(in crate::agent) has_waited: bool,
     /// The fetch with which it has met the rate limit of the servers.
     pub(super) counted_in: Option<u64>,
 }
@@ -66,6 +68,7 @@ impl Reader {
             falls_back: false,
             is_miss: false,
             is_charged: false,
+            has_waited: false,
             counted_in: None,
         }))
     }
@@ -193,7 +196,7 @@ impl Views {
         }
         let timeout = self.deadline_of(&mut reader, cx);
         (reader.round, reader.falls_back) = (0, false);
-        (reader.is_charged, reader.counted_in) = (true, Some(0));
+        (reader.is_charged, reader.has_waited, reader.counted_in) = (true, true, Some(0));
         self.open(key, cx.now).blocked.insert(reader.id);
         self.wait(reader, key, timeout, cx);
     }
