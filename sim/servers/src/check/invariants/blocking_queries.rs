@@ -103,7 +103,8 @@ impl ClusterChecker for Checker {
 
     fn obstacle(&self, at: Nanos, node: NodeIndex, truth: &Truth) -> Option<&'static str> {
         let host = truth.host(node);
-        let frozen = (host.misled_at == at).then_some("gossip has yet to notice a frozen server");
+        let frozen =
+            (host.misled_at == at).then_some("gossip has yet to notice a frozen or moved server");
         host.reached_since.is_none().then_some(NO_QUORUM).or(frozen)
     }
 

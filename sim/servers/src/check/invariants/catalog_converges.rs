@@ -46,8 +46,11 @@ struct SerfHealth {
 
 impl SerfHealth {
     /// Gossip has no event for a leaving member that turns out to be alive. The leader finds that by scans, whose pauses double.
-    fn follow_leave(&mut self, at: Nanos, is_leaving: bool, is_server: bool) {
-        if let Some(since) = self.leaving_since {
+    fn follow_leave(&mut self, at: Nanos, status: Option<MemberStatus>, is_server: bool) {
+        let is_leaving = status == Some(MemberStatus::Leaving);
+        if !is_leaving && status != Some(MemberStatus::Alive) {
+            self.scanned_at = 0;
+        } else if let Some(since) = self.leaving_since {
             let pause = if is_server { SERVER_SCAN } else { SCAN.min(at - since + 2 * SECOND) };
             self.scanned_at = at + pause;
         }
@@ -136,7 +139,7 @@ impl Checker {
         for (node, host) in (0..).zip(&truth.hosts) {
             let it = self.members.entry(node).or_default();
             let before = it.wanted.take();
-            it.follow_leave(at, host.gossip == Some(MemberStatus::Leaving), host.is_server);
+            it.follow_leave(at, host.gossip, host.is_server);
             let mut twins = truth.servers().filter(|(other, it)| {
                 host.moved_from == Some(*other)
                     || it.moved_from == Some(node) && host.gossip == Some(MemberStatus::Alive)
@@ -162,8 +165,8 @@ impl Checker {
             let own = self.nodes.get(&node).filter(|_| node == leader);
             let start =
                 own.map_or(led + RETRY, |it| it.recovered(led, truth.plan.agent.rpc_hold_timeout));
-            let scanned = if wanted == Some(Health::Passing) { it.scanned_at } else { 0 };
-            let due = start.max(since).max(scanned) + if it.has_drifted { FULL_SYNC } else { 0 };
+            let due =
+                start.max(since).max(it.scanned_at) + if it.has_drifted { FULL_SYNC } else { 0 };
             if due.max(self.reconciled.0) >= latest {
                 it.wanted = Some((wanted, since));
                 continue;

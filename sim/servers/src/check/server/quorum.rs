@@ -224,7 +224,8 @@ impl Survey<'_> {
         !self.truth.host(node).is_server
             && self.truth.servers().any(|(server, host)| {
                 let is_frozen = matches!(host.state, HostState::Paused | HostState::Blocked);
-                (is_frozen || is_moving && host.state != HostState::Up)
+                let is_original = || self.truth.servers().any(|it| it.1.moved_from == Some(server));
+                (is_frozen || is_moving && host.state != HostState::Up && is_original())
                     && host.is_server
                     && self.sees_alive(node, server)
             })
