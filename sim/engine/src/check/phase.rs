@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use uwasa_core::command::{Command, KeyOp, OpError, Reply};
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::duration_nanos;
-use uwasa_core::trace::{MemberState, Trace};
+use uwasa_core::trace::{MemberState, MemberStatus, Trace};
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, Start};
 
 use super::exemptions::{Census, Exemptions};
@@ -294,7 +294,7 @@ impl Phase {
                 }
                 self.observe_fault(moment.at, fact, world.scenario);
             }
-            (Kind::Record, _) => self.observe_record(moment, fact, world),
+            (Kind::Record | Kind::Status, _) => self.observe_record(moment, fact, world),
             (_, Fact::Trace(Trace::KeyringChanged { .. })) => self.on_keys(moment.at),
             _ => {}
         }
@@ -357,6 +357,22 @@ impl Phase {
             // It can split the cluster. `causes` and `calm` check that lost packets explain it.
             Fact::Trace(&Trace::Edge { subject, to: Some(MemberState::Dead), .. })
                 if self.common_side(moment.node, subject.0).is_some_and(|it| it.is_lossy) =>
+            {
+                self.joined.clear();
+                self.disturb(moment.at);
+            }
+            // Without healing, a member that is reaped before a reconnect has reached it is not looked for again.
+            Fact::Trace(&Trace::Status {
+                subject,
+                from: Some(MemberStatus::Failed),
+                to: None,
+                ..
+            }) if !world
+                .scenario
+                .config
+                .rules_of(world.scenario.node_name(moment.node))
+                .heal_partitions
+                && self.common_side(moment.node, subject.0).is_some() =>
             {
                 self.joined.clear();
                 self.disturb(moment.at);

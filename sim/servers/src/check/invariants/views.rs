@@ -16,6 +16,8 @@ pub(super) struct Checker {
     /// Since when each view has been behind at the same index.
     behind: BTreeMap<(NodeIndex, String, u64), Nanos>,
     ages: Vec<Nanos>,
+    /// When a server's `read_rate` last refused a fetch or a blocking query of each host.
+    refused_at: BTreeMap<NodeIndex, Nanos>,
     unfollowed: BTreeMap<(NodeIndex, String, u64), Nanos>,
 }
 
@@ -81,6 +83,7 @@ impl ClusterChecker for Checker {
             ServerFact::View(ViewFact::Updated(Some(flaw))) => {
                 finding.violate(at, || format!("on {}, the view of {flaw}", truth.name(node)));
             }
+            ServerFact::QueryRefused => _ = self.refused_at.insert(node, at),
             ServerFact::View(ViewFact::Ages(ages)) => self.ages.clone_from(ages),
             ServerFact::View(ViewFact::Unfollowed(views)) => {
                 if let Some(flaw) = self.overdue(at, views, truth) {
@@ -92,6 +95,7 @@ impl ClusterChecker for Checker {
                 let before = std::mem::take(&mut self.behind);
                 for view @ (host, name, index) in views.iter().filter(|_| truth.has_one_history()) {
                     let since = before.get(view).copied().unwrap_or(at);
+                    let admitted = self.refused_at.get(host).map_or(since, |it| since.max(*it));
                     let age = ages.next().copied().unwrap_or(Nanos::MAX);
                     if reachable(*host, since, truth).is_some_and(|it| {
                         it.saturating_add(truth.deadline(0)) < at.saturating_sub(age)
@@ -99,7 +103,7 @@ impl ClusterChecker for Checker {
                         let (host, age, time) =
                             (truth.name(*host), seconds(age), seconds(at - since));
                         finding.violate(at, || format!("on {host}, the view of {name} reports an age of {age}, {time} after a change that it lacks"));
-                    } else if deadline(*host, since, truth).is_some_and(|it| it < at) {
+                    } else if deadline(*host, admitted, truth).is_some_and(|it| it < at) {
                         let (host, time) = (truth.name(*host), seconds(at - since));
                         finding.violate(at, || format!("on {host}, the view of {name} is still at entry {index}, {time} after a change"));
                     } else {
