@@ -178,6 +178,7 @@ impl Views {
             timeout = timeout.min(cx.now.plus_nanos(SERVER_TIMEOUT));
         }
         (reader.round, reader.is_timed) = (self.round + 1, may_block);
+        reader.has_waited |= may_block;
         self.open(key, cx.now).pending.insert(reader.id);
         self.wait(reader, key, timeout, cx);
     }

@@ -69,10 +69,10 @@ fn refusal(response: &RpcResponse) -> Option<String> {
     text.contains(EXCEEDED).then_some(text)
 }
 
-/// Whether a request is a blocking query or a subscription. The fetches of a view count, because such queries wait for them.
+/// Whether a request is a blocking query or a subscription.
 fn blocks(request: &RpcRequest) -> bool {
     let RpcRequest::Api(request) = request.bare() else { return false };
-    matches!(&request.operation, Operation::Read(read) if read.index > 0 || matches!(read.query, Query::Delta(_)))
+    matches!(&request.operation, Operation::Read(read) if read.index > 0)
         || matches!(request.operation, Operation::Changes)
 }
 
