@@ -374,8 +374,9 @@ impl Phase {
                 .heal_partitions
                 && self.common_side(moment.node, subject.0).is_some() =>
             {
-                self.joined.clear();
-                self.disturb(moment.at);
+                let pair = [moment.node, subject.0];
+                self.joined.retain(|it| !(pair.contains(&it.0) && pair.contains(&it.1)));
+                self.groups = self.groups.take().map(|_| Groups::new(self, &self.joined, world));
             }
             // Members that had forgotten each other meet, as through their seeds.
             // A member that was reaped may still have a dead record in SWIM's table.

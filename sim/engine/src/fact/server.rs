@@ -344,6 +344,9 @@ pub enum ServerFact {
     /// if the leader has refused one of a follower at which that client waits.
     #[doc(hidden)]
     QueryRefused,
+    /// The rate limit of a server has refused a fetch or a subscription for the views of this host.
+    #[doc(hidden)]
+    FetchRefused,
     /// This moved server is the first to go on under a new cluster id.
     #[doc(hidden)]
     NewClusterId,

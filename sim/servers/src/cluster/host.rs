@@ -130,6 +130,8 @@ pub(super) struct Process {
     pub(super) late_refusals: Vec<Charge>,
     /// Under rate limits: the calls that block at a server, with their links.
     pub(super) queries: BTreeMap<u64, LinkId>,
+    /// Under rate limits: the calls of its views.
+    pub(super) fetches: BTreeSet<u64>,
     pub(super) is_provisioning: bool,
     /// `None` without `auto_encrypt`.
     pub(super) tls: Option<Box<Tls>>,
@@ -160,6 +162,7 @@ impl Process {
             arrival: None,
             late_refusals: Vec::new(),
             queries: Default::default(),
+            fetches: BTreeSet::new(),
             is_provisioning: false,
             tls: plan.guards.certificate_lifetime.map(|_| Box::default()),
             refused: BTreeMap::new(),

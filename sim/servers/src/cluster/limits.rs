@@ -76,6 +76,12 @@ fn blocks(request: &RpcRequest) -> bool {
         || matches!(request.operation, Operation::Changes)
 }
 
+fn is_for_views(request: &RpcRequest) -> bool {
+    let RpcRequest::Api(request) = request.bare() else { return false };
+    matches!(&request.operation, Operation::Read(read) if matches!(read.query, Query::Delta(_)))
+        || matches!(request.operation, Operation::Changes)
+}
+
 impl Cluster {
     /// An agent is about to take a request. A server charges it at once, and a client when it calls a server.
     pub(super) fn note_arrival(
@@ -100,13 +106,15 @@ impl Cluster {
         }
         let it = &mut self.hosts[host as usize];
         if let Output::Send(link, Message::Call(id, request, _)) = output
-            && let Some(process) = it.process.as_mut().filter(|_| blocks(request))
+            && let Some(process) = &mut it.process
         {
-            process.queries.insert(*id, *link);
+            process.queries.extend(blocks(request).then_some((*id, *link)));
+            process.fetches.extend(is_for_views(request).then_some(*id));
         }
         // A server does not answer a cancelled call.
         if let (Output::Send(_, Message::Cancel(id)), Some(process)) = (output, &mut it.process) {
             process.queries.remove(id);
+            process.fetches.remove(id);
         }
         if let Output::Send(_, Message::Call(_, request, _)) = output
             && let Some(process) = it.process.as_mut().filter(|it| it.agent.server().is_none())
@@ -126,6 +134,11 @@ impl Cluster {
         response: &RpcResponse,
         context: &Context<'_>,
     ) {
+        if self.process(host).is_some_and(|it| it.fetches.remove(&id))
+            && refusal(response).is_some()
+        {
+            self.facts.emit(host, ServerFact::FetchRefused);
+        }
         let was_query = self.process(host).is_some_and(|it| it.queries.remove(&id).is_some());
         if !was_query || refusal(response).is_none() {
             return;

@@ -16,7 +16,7 @@ pub(super) struct Checker {
     /// Since when each view has been behind at the same index.
     behind: BTreeMap<(NodeIndex, String, u64), Nanos>,
     ages: Vec<Nanos>,
-    /// When a server's `read_rate` last refused a fetch or a blocking query of each host.
+    /// When a server's `read_rate` last refused a fetch of each host.
     refused_at: BTreeMap<NodeIndex, Nanos>,
     unfollowed: BTreeMap<(NodeIndex, String, u64), Nanos>,
 }
@@ -83,7 +83,7 @@ impl ClusterChecker for Checker {
             ServerFact::View(ViewFact::Updated(Some(flaw))) => {
                 finding.violate(at, || format!("on {}, the view of {flaw}", truth.name(node)));
             }
-            ServerFact::QueryRefused => _ = self.refused_at.insert(node, at),
+            ServerFact::FetchRefused => _ = self.refused_at.insert(node, at),
             ServerFact::View(ViewFact::Ages(ages)) => self.ages.clone_from(ages),
             ServerFact::View(ViewFact::Unfollowed(views)) => {
                 if let Some(flaw) = self.overdue(at, views, truth) {
@@ -120,6 +120,18 @@ impl ClusterChecker for Checker {
 mod tests {
     use super::*;
     use crate::check::server::testing::Stand;
+
+    #[test]
+    fn only_a_refused_fetch_postpones_the_deadline_of_a_view() {
+        let is_late_after = |refusal| {
+            let behind = ServerFact::View(ViewFact::Behind(vec![(3, "Nodes".into(), 5)]));
+            let mut stand = Stand::new("views");
+            stand.serve(0).observe(10, 0, &behind).observe(25, 3, &refusal);
+            !stand.observe(30, 0, &behind).first().is_empty()
+        };
+        let refusals = [ServerFact::FetchRefused, ServerFact::QueryRefused];
+        assert_eq!(refusals.map(is_late_after), [false, true]);
+    }
 
     #[test]
     fn a_view_that_is_behind_must_move() {
