@@ -194,6 +194,7 @@ mod tests {
     fn certified() -> Stand {
         let mut stand = Stand::of("certificates", "agent.auto_encrypt = { lifetime = '100s' }");
         stand.serve(0).observe(1, 0, &ServerFact::Certificate(CertificateFact::Stored(Some(7))));
+        stand.observe(20, 3, &ServerFact::Certificate(CertificateFact::Asks));
         stand.observe(20, 3, &ServerFact::Certificate(CertificateFact::Holds(7)));
         stand
     }
