@@ -3,6 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+/// Whether the listener percent-encodes this byte of a target. Go's server accepts these bytes, and hyper refuses or cuts a target
+/// at them.
+#[doc(hidden)]
+#[inline]
+#[must_use]
+pub const fn is_escaped(byte: u8) -> bool {
+    matches!(byte, b'"' | b'#' | b'<' | b'>' | b'`' | 0x80..)
+}
+
 /// Percent-decodes a string. Invalid escapes stay as they are.
 #[must_use]
 pub fn decode(text: &str) -> Vec<u8> {

@@ -69,8 +69,7 @@ impl Paced {
         let stall = self.stall.get_or_insert_with(|| Box::pin(tokio::time::sleep(STALL_TIME)));
         loop {
             ready!(stall.as_mut().poll(cx));
-            if self.recipient.holds_up_others() {
-                metrics::counter!("responses.evicted").increment(1);
+            if self.recipient.must_give_way() {
                 let why = "the peer does not read its responses, and others need their memory";
                 return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, why)));
             }

@@ -19,16 +19,25 @@ const TINY_BYTES: usize = 8 << 10;
 /// Whether the budget takes a body of a caller.
 type Takes = fn(&Budget, Caller, &[u8]) -> bool;
 
-/// A connection that takes responses. Clones share it.
+/// A connection, or a stream of HTTP/2, that takes responses. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Recipient(Arc<Shared>);
 
 struct Shared {
     pool: Arc<RenderPool>,
     caller: Caller,
-    /// The number of its charged bodies.
+    /// The number of its charged bodies. A connection of HTTP/2 counts those of all its streams.
     bodies: AtomicUsize,
     hangup: SetOnce<()>,
+    /// Of a stream: its connection.
+    connection: Option<Arc<Self>>,
+}
+
+impl Shared {
+    /// The counters in which each of its bodies counts.
+    fn counters(&self) -> impl Iterator<Item = &AtomicUsize> {
+        std::iter::once(&self.bodies).chain(self.connection.as_ref().map(|it| &it.bodies))
+    }
 }
 
 /// Owns a body, which counts until its last byte is written or its connection ends.
@@ -42,7 +51,7 @@ impl AsRef<[u8]> for Charged {
 
 impl Drop for Charged {
     fn drop(&mut self) {
-        self.1.bodies.fetch_sub(1, Ordering::Relaxed);
+        self.1.counters().for_each(|it| _ = it.fetch_sub(1, Ordering::Relaxed));
         self.1.pool.account(|budget| budget.release(self.2, &self.0));
     }
 }
@@ -85,7 +94,15 @@ impl<T: Send, F: FnMut(&Recipient, bool) -> Option<T> + Send> Job for Awaited<T,
 impl Recipient {
     pub(crate) fn new(pool: &Arc<RenderPool>, caller: Caller) -> Self {
         let (bodies, hangup) = Default::default();
-        Self(Arc::new(Shared { pool: Arc::clone(pool), caller, bodies, hangup }))
+        Self(Arc::new(Shared { pool: Arc::clone(pool), caller, bodies, hangup, connection: None }))
+    }
+
+    /// The recipient for a new stream of this connection. Its bodies count for the connection too: a frame that waits for the
+    /// socket keeps its whole body alive, and only the end of the connection frees it.
+    pub(crate) fn of_stream(&self) -> Self {
+        let (bodies, hangup) = Default::default();
+        let (pool, connection) = (Arc::clone(&self.0.pool), Some(Arc::clone(&self.0)));
+        Self(Arc::new(Shared { pool, caller: self.0.caller, bodies, hangup, connection }))
     }
 
     /// The time of the pool.
@@ -111,6 +128,15 @@ impl Recipient {
             && state.queue.is_held_up_by(self.0.caller, &state.budget)
     }
 
+    /// Whether a connection or a stream that has stalled must be evicted. It counts the eviction.
+    pub(crate) fn must_give_way(&self) -> bool {
+        let must = self.holds_up_others();
+        if must {
+            metrics::counter!("responses.evicted").increment(1);
+        }
+        must
+    }
+
     /// Makes a body count for as long as it lives. `false`: the budget does not take it.
     fn charge(&self, body: &mut Bytes, is_delta: bool, takes: Takes) -> bool {
         if body.len() <= TINY_BYTES {
@@ -120,7 +146,7 @@ impl Recipient {
         let charge =
             |budget: &mut Budget| takes(budget, caller, body).then(|| budget.charge(caller, body));
         let Some(plain) = self.0.pool.account(charge) else { return false };
-        self.0.bodies.fetch_add(1, Ordering::Relaxed);
+        self.0.counters().for_each(|it| _ = it.fetch_add(1, Ordering::Relaxed));
         *body = Bytes::from_owner(Charged(plain, Arc::clone(&self.0), caller));
         true
     }

@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use uwasa_catalog::http::target::is_escaped;
 
 /// The part of a request that comes next.
 #[derive(Clone, Copy, Default)]
@@ -61,11 +62,6 @@ impl Part {
             Self::Trailer | Self::Data { .. } | Self::Unknown => return None,
         })
     }
-}
-
-/// Whether this byte of a target is encoded.
-pub(super) fn is_escaped(byte: u8) -> bool {
-    matches!(byte, b'"' | b'#' | b'<' | b'>' | b'`' | 0x80..)
 }
 
 #[derive(Default)]

@@ -1,16 +1,29 @@
 //! The headers of requests and responses. A request passes here several times, so these paths avoid allocations.
 
+use std::cell::RefCell;
+use std::time::UNIX_EPOCH;
+
 use hyper::HeaderMap;
 use hyper::header::{self, HeaderName, HeaderValue};
 use uwasa_catalog::acl::DefaultPolicy;
 
+use crate::clock;
 use crate::config::Config;
 
-/// The value of a request header. Requests have few, so a scan is faster than hashing the name.
-pub(super) fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let (_, value) = headers.iter().find(|(known, _)| known.as_str().eq_ignore_ascii_case(name))?;
-    // A value that is not text must not count as absent: that would skip the check of an origin, a namespace or a token.
-    Some(std::str::from_utf8(value.as_bytes()).unwrap_or("\u{fffd}"))
+/// Lends out the value of `Date`, which each thread formats once a second.
+pub(super) fn with_date<T>(read: impl FnOnce(&HeaderValue) -> T) -> T {
+    thread_local! {
+        static DATE: RefCell<(u64, HeaderValue)> = const { RefCell::new((u64::MAX, HeaderValue::from_static(""))) };
+    }
+    DATE.with_borrow_mut(|(second, date)| {
+        let now = clock::wall();
+        if std::mem::replace(second, now.as_secs()) != now.as_secs()
+            && let Ok(formatted) = httpdate::fmt_http_date(UNIX_EPOCH + now).try_into()
+        {
+            *date = formatted;
+        }
+        read(date)
+    })
 }
 
 /// Whether a value of `Accept-Encoding` names gzip, with a weight above 0.

@@ -29,7 +29,9 @@ use uwasa_platform_runtime::net::limit_unsent;
 use super::access::Caller;
 use super::escape::Escaped;
 use super::hangup::{Held, Holds};
+use super::head::{Fields, Head, target_of};
 use super::http2::{self, Server, Shares};
+use super::upload::Upload;
 use super::{HEADER_TIMEOUT, LAST_REQUEST_TIMEOUT, LINGER, Outcome, Stop, finish, plain};
 use crate::agent::Agent;
 use crate::config::{Config, ListenAddress};
@@ -330,7 +332,12 @@ async fn answer_any(
         if plain::take_over(&request, &agent.config).is_some_and(|head| taken.set(head).is_ok()) {
             future::pending::<()>().await;
         }
-        Ok::<_, Infallible>(super::answer(agent, request, caller, holds).await)
+        let (parts, body) = hyper::Request::into_parts(request);
+        let (target, fields) = (target_of(&parts.uri), Fields::Map(&parts.headers));
+        let head = Head { method: &parts.method, target, fields };
+        Ok::<_, Infallible>(
+            super::answer(agent, &head, Upload::Connection(body), caller, holds).await,
+        )
     });
     let mut server = hyper::server::conn::http1::Builder::new();
     server.title_case_headers(true).timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);

@@ -1,4 +1,7 @@
 //! The HTTP server: connections, request bodies and their limits. `uwasa_catalog::http` decides the responses.
+//!
+//! The plain reader, HTTP/1 and HTTP/2 differ only in how they frame a message. Each hands a request to [`respond`], which reads
+//! its headers, applies the access control and the limits, and charges the response to the budget.
 
 mod access;
 mod acl;
@@ -6,6 +9,7 @@ mod dispatch;
 mod endpoints;
 mod escape;
 mod hangup;
+mod head;
 mod headers;
 mod host;
 mod http2;
@@ -25,7 +29,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Either, Full, Limited};
-use hyper::body::{Body, Frame, Incoming};
+use hyper::body::{Body, Frame};
 use hyper::header::{CONNECTION, HeaderValue};
 use tokio::sync::mpsc;
 use upload::Upload;
@@ -45,6 +49,7 @@ use crate::rng;
 use access::{Caller, Presented};
 pub(crate) use dispatch::tunnelled_backup;
 use hangup::{Hold, Holds};
+use head::Head;
 pub(crate) use listener::{listen, serve};
 pub(crate) use stop::Stop;
 
@@ -63,8 +68,6 @@ const LINGER: Duration = Duration::from_millis(500);
 const PROGRESS_BYTES: usize = 4 << 10;
 
 type Answer = hyper::Response<Either<Full<Bytes>, Stream>>;
-/// The method and the target of a request, and the lookup of its headers.
-type Head<'a> = (&'a hyper::Method, &'a str, &'a (dyn Fn(&str) -> Option<&'a str> + Sync));
 
 /// A response whose body is ready to be sent.
 struct Outcome {
@@ -255,23 +258,10 @@ async fn answer_now<F: Future<Output = Reply>>(
     reply.unwrap_or_else(|_| Response::text(500, text).into())
 }
 
-/// Answers a request that hyper has parsed.
+/// Answers a request of HTTP/1 or HTTP/2, which may have a body and whose response may be streamed.
 async fn answer(
     agent: &Arc<Agent>,
-    request: hyper::Request<Incoming>,
-    caller: Caller,
-    holds: &Holds,
-) -> Answer {
-    let (head, body) = request.into_parts();
-    let text = |name: &str| headers::find(&head.headers, name);
-    let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
-    answer_head(agent, (&head.method, target, &text), Upload::of_connection(body), caller, holds)
-        .await
-}
-
-async fn answer_head(
-    agent: &Arc<Agent>,
-    head: Head<'_>,
+    head: &Head<'_>,
     body: Upload,
     caller: Caller,
     holds: &Holds,
@@ -288,15 +278,17 @@ async fn answer_head(
     answer
 }
 
+/// The path of every request, whatever its protocol.
 async fn respond(
     agent: &Arc<Agent>,
-    (verb, target, text): Head<'_>,
+    head: &Head<'_>,
     mut body: Option<Upload>,
     caller: Caller,
     holds: &Holds,
 ) -> Outcome {
+    let (method, target, text) =
+        (head.method.as_str(), head.target, |name: &str| head.header(name));
     let compress = text("accept-encoding").is_some_and(headers::accepts_gzip);
-    let method = verb.as_str();
     // Before the body: a refused request costs no memory.
     if let Some(refusal) = access::refusal(agent, caller, (method, target), text)
         .or_else(|| http::foreign_tenancy(text))
@@ -355,7 +347,7 @@ async fn respond(
     };
     presented.explain(agent, &mut reply);
     prepare(&mut reply, compress, holds).await;
-    metrics::record_request(verb, target, &reply, began.elapsed());
+    metrics::record_request(head.method, target, &reply, began.elapsed());
     Outcome { reply, is_admitted: true, is_last }
 }
 

@@ -1,26 +1,25 @@
 //! Serves plain reads without hyper, whose buffers would take most of the memory of a blocking query, and whose header maps
 //! cost more than a KV read. A connection goes to hyper with its first request that is in any way unusual.
 
-use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
 use std::mem::MaybeUninit;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Poll, ready};
-use std::time::{Instant, UNIX_EPOCH};
+use std::time::Instant;
 
 use bytes::{Buf as _, Bytes};
 use hyper::{Method, StatusCode, Version};
 use tokio::io::{AsyncRead as _, AsyncWriteExt as _, ReadBuf};
 use uwasa_catalog::http::Response;
+use uwasa_catalog::http::target::is_escaped;
 
 use super::access::Caller;
-use super::escape::is_escaped;
 use super::hangup::{Held, Holds};
+use super::head::{Fields, Head};
 use super::{HEADER_TIMEOUT, Outcome, headers, respond};
 use crate::agent::Agent;
-use crate::clock;
 use crate::config::Config;
 use crate::egress::Paced;
 
@@ -36,17 +35,17 @@ const READ_BYTES: usize = 4 << 10;
 const JOINED_BYTES_MAX: usize = 4 << 10;
 
 /// A complete `GET` of HTTP/1.1 without a body.
-struct Head<'a> {
+struct Read<'a> {
     length: usize,
     target: &'a str,
-    headers: Vec<(&'a str, &'a str)>,
+    headers: Vec<(&'a str, &'a [u8])>,
 }
 
 fn is_framing(name: &str) -> bool {
     FRAMING.iter().any(|it| it.eq_ignore_ascii_case(name))
 }
 
-impl<'a> Head<'a> {
+impl<'a> Read<'a> {
     fn parse(bytes: &'a [u8]) -> Option<Self> {
         let route = bytes.strip_prefix(b"GET /v1/")?;
         ROUTES.iter().find(|it| route.starts_with(it.as_bytes()))?;
@@ -68,7 +67,7 @@ impl<'a> Head<'a> {
                 | ("Content-Length" | "content-length", b"0")
                 | ("Connection" | "connection", b"keep-alive" | b"Keep-Alive") => {}
                 _ if is_framing(name) => return None,
-                _ => headers.push((name, std::str::from_utf8(value).ok()?)),
+                _ => headers.push((name, value)),
             }
         }
         // Some clients send an empty line more, which is no request.
@@ -76,8 +75,8 @@ impl<'a> Head<'a> {
         Some(Self { length, target, headers })
     }
 
-    fn header(&self, name: &str) -> Option<&'a str> {
-        self.headers.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, value)| *value)
+    fn head(&self) -> Head<'_> {
+        Head { method: &Method::GET, target: self.target, fields: Fields::Borrowed(&self.headers) }
     }
 }
 
@@ -95,7 +94,7 @@ pub(super) fn take_over<B>(request: &hyper::Request<B>, config: &Config) -> Opti
         head.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
     }
     head.extend(b"\r\n");
-    Head::parse(&head).is_some().then_some(head)
+    Read::parse(&head).is_some().then_some(head)
 }
 
 /// Waits for input, without a buffer meanwhile. Returns whether there is any.
@@ -138,13 +137,13 @@ pub(super) async fn serve(
             }
         }
         let input = std::mem::take(&mut stream.unread);
-        let head = Head::parse(&input);
-        stream.unread = input.slice(head.as_ref().map_or(0, |it| it.length)..);
-        let Some(head) = head else { break };
-        let header = |name: &str| head.header(name);
+        let read = Read::parse(&input);
+        stream.unread = input.slice(read.as_ref().map_or(0, |it| it.length)..);
+        let Some(read) = read else { break };
+        let head = read.head();
         let Outcome { reply, is_admitted, .. } = tokio::select! {
             biased;
-            outcome = respond(agent, (&Method::GET, head.target, &header), None, caller, holds) => outcome,
+            outcome = respond(agent, &head, None, caller, holds) => outcome,
             false = fill(stream) => return Ok(false),
         };
         let (first, rest) = encode(reply.whole().await, &agent.config, is_admitted);
@@ -167,9 +166,6 @@ fn encode(
     config: &Config,
     is_admitted: bool,
 ) -> (Vec<u8>, Bytes) {
-    thread_local! {
-        static DATE: RefCell<(u64, String)> = const { RefCell::new((u64::MAX, String::new())) };
-    }
     let (joined, rest) =
         if body.len() <= JOINED_BYTES_MAX { (body, Bytes::new()) } else { (Bytes::new(), body) };
     let mut out = Vec::with_capacity(400 + joined.len());
@@ -182,15 +178,10 @@ fn encode(
         append_name(&mut out, name);
         append(&mut out, [": ", value, "\r\n"]);
     });
-    DATE.with_borrow_mut(|(second, date)| {
-        let now = clock::wall();
-        if std::mem::replace(second, now.as_secs()) != now.as_secs() {
-            *date = httpdate::fmt_http_date(UNIX_EPOCH + now);
-        }
-        let mut digits = itoa::Buffer::new();
-        let length = digits.format(joined.len() + rest.len());
-        append(&mut out, ["Content-Length: ", length, "\r\nDate: ", date, "\r\n\r\n"]);
-    });
+    let mut digits = itoa::Buffer::new();
+    append(&mut out, ["Content-Length: ", digits.format(joined.len() + rest.len()), "\r\nDate: "]);
+    headers::with_date(|date| out.extend_from_slice(date.as_bytes()));
+    append(&mut out, ["\r\n\r\n"]);
     out.extend_from_slice(&joined);
     (out, rest)
 }
@@ -218,15 +209,18 @@ fn append<const N: usize>(out: &mut Vec<u8>, parts: [&str; N]) {
 
 #[cfg(test)]
 mod tests {
-    use super::Head;
+    use super::Read;
 
     #[test]
     fn whatever_has_a_body_or_ends_its_connection_is_left_to_hyper() {
         let head =
             "GET /v1/kv/a?index=5 HTTP/1.1\r\nX-Consul-Token: t\r\nContent-Length: 0\r\n\r\n";
         let two = [head; 2].join("\r\n");
-        let parsed = Head::parse(two.as_bytes()).expect("a plain read");
-        assert_eq!((parsed.length, parsed.header("x-consul-token")), (head.len() + 2, Some("t")));
+        let parsed = Read::parse(two.as_bytes()).expect("a plain read");
+        assert_eq!(
+            (parsed.length, parsed.head().header("x-consul-token")),
+            (head.len() + 2, Some("t"))
+        );
         for (usual, unusual) in [
             ("GET", "HEAD"),
             ("kv/a", "agent/monitor"),
@@ -239,7 +233,7 @@ mod tests {
             ("X-Consul-Token: t", "Connection: close"),
             ("\r\n\r\n", "\r\n"),
         ] {
-            assert!(Head::parse(head.replace(usual, unusual).as_bytes()).is_none(), "{unusual}");
+            assert!(Read::parse(head.replace(usual, unusual).as_bytes()).is_none(), "{unusual}");
         }
     }
 }

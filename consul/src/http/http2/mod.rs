@@ -2,24 +2,24 @@
 //! responses, and a share of the connections that its address may have.
 //!
 //! All streams run in the task of their connection, so the responses to one change leave in few writes.
+//!
+//! This uses the crate `h2` without hyper, which cannot send `100 Continue` on a stream.
 
-mod body;
 mod escape;
+#[cfg(test)]
+mod fuzz;
+mod response;
+mod rewriter;
 mod shares;
 mod stream;
 
 use std::future::poll_fn;
-use std::pin::{Pin, pin};
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
-use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use hyper::server::conn::http2::Builder;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use tokio::time::{sleep, timeout};
 
 use super::access::Caller;
@@ -28,20 +28,17 @@ use super::{HEADER_TIMEOUT, LAST_REQUEST_TIMEOUT, LINGER, Stop};
 use crate::agent::Agent;
 use crate::egress::Paced;
 use escape::Escaped;
+use rewriter::HEAD_BYTES_MAX;
 pub(super) use shares::Shares;
 
 /// The most streams of one connection. Prometheus has one for each service, and opens another connection beyond this.
 const STREAMS_MAX: u32 = 4_096;
-/// The most bytes of a request's target and headers.
-const HEAD_BYTES_MAX: u32 = 96 << 10;
 /// A connection ends if it resets more streams than this within [`RESET_WINDOW`]. A reload of Prometheus resets each stream once.
 const RESETS_MAX: u32 = 4 * STREAMS_MAX;
 const RESET_WINDOW: Duration = Duration::from_secs(10);
 /// How much of the request bodies may arrive before they are read: on a stream, and on the connection.
 const STREAM_WINDOW: u32 = 256 << 10;
 const CONNECTION_WINDOW: u32 = 1 << 20;
-/// How much of a log or a backup waits on a stream for its caller.
-const SEND_BUFFER_BYTES: usize = 64 << 10;
 
 /// What all connections of an agent's HTTP server share.
 #[derive(Clone)]
@@ -61,21 +58,12 @@ struct Connection {
     ending: Stop,
 }
 
-/// Hands the future of each stream to the task of the connection.
-#[derive(Clone)]
-struct Executor(mpsc::Sender<BoxFuture<'static, ()>>);
-
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
-    fn execute(&self, future: F) {
-        // The receiver outlives hyper's connection.
-        let _ = self.0.send(Box::pin(future));
-    }
-}
-
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(transparent)]
-    Protocol(#[from] hyper::Error),
+    Protocol(#[from] h2::Error),
+    #[error("it has not begun within {HEADER_TIMEOUT:?}")]
+    Silent,
     #[error("it has reset more than {RESETS_MAX} streams in {RESET_WINDOW:?}")]
     Resets,
 }
@@ -122,13 +110,13 @@ pub(super) async fn serve(
 ) {
     // When the agent stops, this connection decides by itself when it is done.
     let _hold = holds.hold();
-    let connection = Arc::new(Connection {
+    let connection = Connection {
         agent: Arc::clone(agent),
         caller,
         server: server.clone(),
         streams: Holds::new(Arc::clone(&holds.activity), holds.recipient.clone()),
         ending: Stop::default(),
-    });
+    };
     tokio::select! {
         biased;
         () = connection.end(rejected) => {}
@@ -138,19 +126,15 @@ pub(super) async fn serve(
     }
 }
 
-async fn run(connection: &Arc<Connection>, stream: Paced) -> Result<(), Error> {
-    let (executor, begun) = mpsc::channel();
-    let mut protocol = Builder::new(Executor(executor))
+async fn run(connection: &Connection, stream: Paced) -> Result<(), Error> {
+    let handshake = h2::server::Builder::new()
         .max_concurrent_streams(STREAMS_MAX)
         .max_pending_accept_reset_streams(STREAMS_MAX as usize)
         .max_header_list_size(HEAD_BYTES_MAX)
-        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW)
-        .max_send_buf_size(SEND_BUFFER_BYTES)
-        .serve_connection(
-            TokioIo::new(Escaped::new(stream)),
-            service_fn(|request| stream::answer(Arc::clone(connection), request)),
-        );
+        .handshake(Escaped::new(stream));
+    let mut protocol = timeout(HEADER_TIMEOUT, handshake).await.map_err(|_| Error::Silent)??;
     let (mut streams, mut resets) = (FuturesUnordered::new(), Resets(Instant::now(), 0));
     let (mut timer, mut last_stream) = (Box::pin(sleep(HEADER_TIMEOUT)), Instant::now());
     let mut has_said_goodbye = false;
@@ -162,12 +146,12 @@ async fn run(connection: &Arc<Connection>, stream: Paced) -> Result<(), Error> {
             timer.as_mut().reset((Instant::now() + HEADER_TIMEOUT / 10).into());
         }
         if connection.ending.is_set() && !std::mem::replace(&mut has_said_goodbye, true) {
-            Pin::new(&mut protocol).graceful_shutdown();
+            protocol.graceful_shutdown();
         }
-        if let Poll::Ready(result) = pin!(&mut protocol).poll(cx) {
-            return Poll::Ready(Ok(result?));
+        while let Poll::Ready(next) = protocol.poll_accept(cx)? {
+            let Some((request, responder)) = next else { return Poll::Ready(Ok(())) };
+            streams.extend(stream::run(connection, request, responder));
         }
-        streams.extend(begun.try_iter().map(|future| stream::run(connection, future)));
         while let Poll::Ready(Some(was_reset)) = streams.poll_next_unpin(cx) {
             last_stream = Instant::now();
             if was_reset {

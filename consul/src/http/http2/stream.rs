@@ -1,43 +1,43 @@
 //! One request on a connection of HTTP/2, from its head to the last byte of its response.
 
 use std::future::poll_fn;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::Poll;
 
-use bytes::Bytes;
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use http_body_util::{BodyExt as _, Either};
-use hyper::body::{Body as _, Incoming};
-use hyper::header::{CONTENT_LENGTH, HOST};
-use hyper::{Method, Request};
+use h2::server::SendResponse;
+use h2::{Reason, RecvStream};
+use hyper::body::Body as _;
+use hyper::header::{HOST, HeaderName};
+use hyper::{Method, Request, StatusCode};
+use tokio::sync::oneshot;
 use uwasa_agent::task;
-use uwasa_catalog::egress;
 use uwasa_catalog::http::Response;
 
 use super::Connection;
-use super::body::{Body, Progress};
+use super::response::{self, Progress, Slice};
 use super::shares::{PER_CONNECTION, Share};
 use crate::connections::Full;
-use crate::egress::{Recipient, STALL_CHECK_INTERVAL, STALL_TIME};
 use crate::http::hangup::{Hold, Holds};
+use crate::http::head::{Fields, Head, target_of};
 use crate::http::upload::Upload;
-use crate::http::{Answer, Outcome, finish};
-
-tokio::task_local! {
-    /// hyper wraps the future of a request in one of its own, and this is how the inner one finds its stream.
-    static CURRENT: Arc<Stream>;
-}
+use crate::http::{Answer, Outcome, answer, finish};
 
 pub(super) struct Stream {
     pub(super) holds: Holds,
     pub(super) progress: Progress,
-    /// Empty if the stream is refused.
-    share: OnceLock<Share>,
+    share: Result<Share, Full>,
     /// Keeps a connection that ends open for this response.
     _open: Hold,
 }
 
 impl Stream {
+    /// Whether its request exceeds a limit of connections.
+    pub(super) const fn is_refused(&self) -> bool {
+        self.share.is_err()
+    }
+
     /// Returns when the connection ends, and this request has nothing left that it must finish.
     async fn give_way(&self, connection: &Connection) {
         connection.ending.wait().await;
@@ -47,72 +47,32 @@ impl Stream {
         tokio::task::yield_now().await;
         poll_fn(|cx| self.holds.poll_released(cx)).await;
     }
-
-    /// Returns when the caller does not take its response, and others need that memory.
-    async fn stall(&self) {
-        // It needs no waker, because the request is polled before it in the same task.
-        poll_fn(|_| self.progress.since().map_or(Poll::Pending, Poll::Ready)).await;
-        loop {
-            Box::pin(tokio::time::sleep(STALL_CHECK_INTERVAL)).await;
-            if self.progress.since().is_none_or(|it| it.elapsed() < STALL_TIME) {
-                continue;
-            }
-            // A refusal counts against no limit, so it must not wait for ever.
-            if self.share.get().is_none() {
-                return;
-            }
-            if self.holds.recipient.holds_up_others() {
-                return metrics::counter!("responses.evicted").increment(1);
-            }
-        }
-    }
-}
-
-/// Runs hyper's future for a stream, and returns whether the caller has reset the stream before its response. To drop that future
-/// resets the stream.
-pub(super) async fn run(connection: &Connection, future: BoxFuture<'static, ()>) -> bool {
-    let (pool, ip) = (connection.agent.driver.pool(), connection.caller.ip);
-    let recipient = Recipient::new(pool, egress::Caller::Http(ip));
-    let stream = Arc::new(Stream {
-        holds: Holds::new(connection.streams.activity.of_stream(), recipient),
-        progress: Progress::default(),
-        share: OnceLock::new(),
-        _open: connection.streams.hold(),
-    });
-    tokio::select! {
-        biased;
-        () = stream.give_way(connection) => false,
-        () = CURRENT.scope(Arc::clone(&stream), future) => stream.progress.since().is_none(),
-        () = stream.stall() => false,
-    }
 }
 
 /// The head of a request, copied: its original would keep a read buffer of the connection alive while a query blocks.
-struct Head {
+struct CopiedHead {
     method: Method,
     target: Box<str>,
-    headers: Vec<(hyper::header::HeaderName, Box<str>)>,
+    fields: Vec<(HeaderName, Box<[u8]>)>,
 }
 
-impl Head {
-    /// With its size in bytes.
-    fn of(request: &Request<Incoming>) -> (Self, u64) {
+impl CopiedHead {
+    fn of(request: &Request<RecvStream>) -> Self {
         let (uri, all) = (request.uri(), request.headers());
-        let target = uri.path_and_query().map_or("/", |it| it.as_str());
+        let mut fields = Vec::with_capacity(all.len() + 1);
         // `:authority` takes the place of `Host`, with which `Origin` is compared.
-        let host = uri.authority().map(|it| (HOST, it.as_str().into()));
-        let texts =
-            all.iter().filter_map(|(name, it)| Some((name.clone(), it.to_str().ok()?.into())));
-        let mut headers: Vec<(_, Box<str>)> = Vec::with_capacity(all.len() + 1);
-        headers.extend(host.into_iter().chain(texts));
-        let sizes = headers.iter().map(|(name, value)| 64 + name.as_str().len() + value.len());
-        let bytes = target.len() + sizes.sum::<usize>();
-        (Self { method: request.method().clone(), target: target.into(), headers }, bytes as u64)
+        fields.extend(uri.authority().map(|it| (HOST, it.as_str().as_bytes().into())));
+        fields.extend(all.iter().map(|(name, value)| (name.clone(), value.as_bytes().into())));
+        Self { method: request.method().clone(), target: target_of(uri).into(), fields }
     }
 
-    fn header(&self, name: &str) -> Option<&str> {
-        let found = self.headers.iter().find(|(own, _)| own.as_str().eq_ignore_ascii_case(name));
-        found.map(|(_, value)| &**value)
+    fn head(&self) -> Head<'_> {
+        Head { method: &self.method, target: &self.target, fields: Fields::Copied(&self.fields) }
+    }
+
+    fn bytes(&self) -> u64 {
+        let sizes = self.fields.iter().map(|(name, value)| 64 + name.as_str().len() + value.len());
+        (self.target.len() + sizes.sum::<usize>()) as u64
     }
 }
 
@@ -120,12 +80,37 @@ impl Head {
 struct Running<'a> {
     future: Option<BoxFuture<'static, Answer>>,
     write: Option<(&'a Connection, &'a Stream)>,
+    /// Ready when the request reads a body whose caller waits for `100 Continue`.
+    first_read: Option<oneshot::Receiver<()>>,
+}
+
+impl Running<'_> {
+    /// `None`: the caller has reset the stream.
+    async fn answer(&mut self, responder: &mut SendResponse<Slice>) -> Option<Answer> {
+        poll_fn(|cx| {
+            if let Some(Poll::Ready(answer)) = self.future.as_mut().map(|it| it.poll_unpin(cx)) {
+                self.future = None;
+                return Poll::Ready(Some(answer));
+            }
+            if let Some(Poll::Ready(read)) = self.first_read.as_mut().map(|it| it.poll_unpin(cx)) {
+                self.first_read = None;
+                if read.is_ok() {
+                    let mut interim = hyper::Response::new(());
+                    *interim.status_mut() = StatusCode::CONTINUE;
+                    // This fails only on a stream that was reset.
+                    let _ = responder.send_informational(interim);
+                }
+            }
+            responder.poll_reset(cx).map(|_| None)
+        })
+        .await
+    }
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        if let Some((connection, _)) = self.write.filter(|(_, stream)| stream.holds.is_held())
-            && let Some(future) = self.future.take()
+        if let Some(future) = self.future.take()
+            && let Some((connection, _)) = self.write.filter(|(_, stream)| stream.holds.is_held())
         {
             let exit = Arc::clone(&connection.agent.exit).try_read_owned();
             task::spawn(async move { drop((future.await, exit)) });
@@ -147,66 +132,62 @@ fn refusal(connection: &Connection, full: &Full) -> Answer {
     finish(Outcome::refusal(Response::text(429, text), false), config)
 }
 
-async fn admit(
+/// Counts a request against the limits of connections, and returns its stream and the future of its response.
+fn admit(
     connection: &Connection,
-    stream: &Arc<Stream>,
-    (head, bytes): (Head, u64),
-    body: Upload,
-) -> Answer {
-    let announced = if body.is_end_stream() { Some(0) } else { body.size_hint().exact() };
-    let bytes = bytes.saturating_add(announced.unwrap_or(u64::MAX));
-    match connection.server.shares.take(connection.caller.ip, bytes) {
-        Ok(share) => drop(stream.share.set(share)),
-        Err(full) => return refusal(connection, &full),
-    }
-    let write = (head.method != Method::GET).then_some((connection, &**stream));
-    let (agent, caller, stream) =
-        (Arc::clone(&connection.agent), connection.caller, Arc::clone(stream));
-    let future = Box::pin(async move {
-        let header = |name: &str| head.header(name);
-        crate::http::answer_head(
-            &agent,
-            (&head.method, &head.target, &header),
-            body,
-            caller,
-            &stream.holds,
-        )
-        .await
+    request: Request<RecvStream>,
+) -> (Arc<Stream>, BoxFuture<'static, Answer>, Option<oneshot::Receiver<()>>) {
+    let (copied, body) = (CopiedHead::of(&request), request.into_body());
+    let head = copied.head();
+    let waits = head.header("expect").is_some_and(|it| it.eq_ignore_ascii_case("100-continue"));
+    let (on_first_read, first_read) = waits.then(oneshot::channel).unzip();
+    let length = head.header("content-length").and_then(|it| it.parse().ok());
+    let body = Upload::of_stream(body, length, on_first_read);
+    let bytes = copied.bytes().saturating_add(body.size_hint().exact().unwrap_or(u64::MAX));
+    let Holds { activity, recipient, .. } = &connection.streams;
+    let stream = Arc::new(Stream {
+        holds: Holds::new(activity.of_stream(), recipient.of_stream()),
+        progress: Progress::default(),
+        share: connection.server.shares.take(connection.caller.ip, bytes),
+        _open: connection.streams.hold(),
     });
-    let mut running = Running { future: Some(future), write };
-    let answer =
-        poll_fn(|cx| running.future.as_mut().map_or(Poll::Pending, |it| it.as_mut().poll(cx)))
-            .await;
-    running.future = None;
-    answer
+    let future = match &stream.share {
+        Err(full) => std::future::ready(refusal(connection, full)).boxed(),
+        Ok(_) => {
+            let (agent, caller, stream) =
+                (Arc::clone(&connection.agent), connection.caller, Arc::clone(&stream));
+            async move { answer(&agent, &copied.head(), body, caller, &stream.holds).await }.boxed()
+        }
+    };
+    (stream, future, first_read)
 }
 
-/// The future that hyper runs for a request.
-pub(super) fn answer(
-    connection: Arc<Connection>,
-    request: Request<Incoming>,
-) -> impl Future<Output = Result<hyper::Response<Body>, h2::Error>> + Send + use<> {
-    let (head, body) = (Head::of(&request), Upload::of_stream(request.into_body()));
-    async move {
-        if connection.ending.is_set() {
-            // The caller may repeat such a request elsewhere.
-            return Err(h2::Reason::REFUSED_STREAM.into());
-        }
-        let (stream, is_head) = (CURRENT.with(Arc::clone), head.0.method == Method::HEAD);
-        let (mut head, body) = admit(&connection, &stream, head, body).await.into_parts();
-        stream.progress.begin();
-        let body = match body {
-            Either::Right(streamed) => Body::Streamed(streamed),
-            Either::Left(mut whole) => {
-                let frame = futures_util::FutureExt::now_or_never(whole.frame()).flatten();
-                let mut bytes: Bytes =
-                    frame.and_then(|it| it.ok()?.into_data().ok()).unwrap_or_default();
-                if is_head {
-                    head.headers.insert(CONTENT_LENGTH, std::mem::take(&mut bytes).len().into());
-                }
-                Body::whole(bytes, stream)
-            }
-        };
-        Ok(hyper::Response::from_parts(head, body))
+/// Answers a request. The future returns whether the caller has reset the stream before its response, and to drop it resets the
+/// stream.
+pub(super) fn run(
+    connection: &Connection,
+    request: Request<RecvStream>,
+    mut responder: SendResponse<Slice>,
+) -> Option<impl Future<Output = bool> + Send> {
+    if connection.ending.is_set() {
+        // The caller may repeat such a request elsewhere.
+        responder.send_reset(Reason::REFUSED_STREAM);
+        return None;
     }
+    let (is_read, is_head) = (request.method() == Method::GET, request.method() == Method::HEAD);
+    let (stream, future, first_read) = admit(connection, request);
+    Some(async move {
+        let respond = async {
+            let write = (!is_read).then_some((connection, &*stream));
+            let mut running = Running { future: Some(future), write, first_read };
+            let Some(answer) = running.answer(&mut responder).await else { return true };
+            response::send(&mut responder, answer, is_head, &stream).await;
+            false
+        };
+        tokio::select! {
+            biased;
+            () = stream.give_way(connection) => false,
+            was_reset = respond => was_reset,
+        }
+    })
 }

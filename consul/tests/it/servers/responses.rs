@@ -8,6 +8,7 @@ use uwasa_testkit::wait::wait_for;
 
 use crate::support::agent::{Agent, call};
 use crate::support::cluster::Cluster;
+use crate::support::protocol::{Caller, offer_https};
 
 /// Each prefix of it is another query for the same keys.
 const TREE: &str = "abcdefghijklmnopqrstuvwxyz0123456789";
@@ -19,19 +20,20 @@ fn gauge(agent: &Agent, name: &str) -> u64 {
     found.and_then(|it| it["Value"].as_u64()).expect("the gauge exists")
 }
 
-/// Whether an agent has closed a connection whose unread responses left others without room.
-fn has_evicted(agent: &Agent) -> bool {
+/// How many callers an agent has evicted, because their unread responses left others without room.
+fn evictions(agent: &Agent) -> u64 {
     let totals = agent.send("GET", "/v1/agent/metrics?format=prometheus", &Value::Null).text();
     let count = totals.lines().find_map(|it| it.strip_prefix("consul_responses_evicted "));
-    count.is_some_and(|it| it != "0")
+    count.map_or(0, |it| it.parse().expect("a number"))
 }
 
 #[test]
-#[ignore = "renders 450 MB, too slowly beside other tests; runs in `.ci/run slow-tests`"]
+#[ignore = "renders 670 MB, too slowly beside other tests; runs in `.ci/run slow-tests`"]
 fn unread_responses_stay_within_the_budget_and_give_way_to_a_caller_that_reads() {
     let mut cluster = Cluster::prepared(1, 1);
     for agent in &mut cluster.agents {
         agent.config["telemetry"] = json!({"prometheus_retention_time": "10m"});
+        offer_https(agent);
     }
     cluster.start();
     cluster.settled();
@@ -41,23 +43,23 @@ fn unread_responses_stay_within_the_budget_and_give_way_to_a_caller_that_reads()
     }
     let target = |length: usize| format!("/v1/kv/{}?recurse&consistent", &TREE[..length]);
     let expected = call(server.ip, ("GET", &target(1)), &[], None).expect("a response").body;
-    for agent in &cluster.agents {
-        let ask = |length| {
-            let mut stream = TcpStream::connect((agent.ip, 8500)).expect("it listens");
-            write!(stream, "GET {} HTTP/1.0\r\n\r\n", target(length)).expect("it reads");
-            stream
-        };
+    let [[by_http1, by_http2], [of_client, _]] = [0, 1].map(|at| Caller::both(&cluster.agents[at]));
+    for (agent, caller) in [(server, by_http1), (server, by_http2), (&cluster.agents[1], of_client)]
+    {
+        let evicted = evictions(agent);
+        let ask =
+            |length| caller.begin(&format!("GET {}", target(length)), &[], 0).expect("it listens");
         let unread: Vec<_> = (2..TREE.len()).map(ask).collect();
         // If rendering is slow, the first callers have stalled by the time that the share of their address is full. One is
         // evicted at once, so a poll rarely sees the last body.
         wait_for("reads wait for room", || {
-            has_evicted(agent)
+            evictions(agent) > evicted
                 && gauge(agent, "responses.bytes") + expected.len() as u64 >= 48 << 20
                 && gauge(server, "render.queued") > 0
         });
         assert_eq!(agent.get("/v1/kv/?keys")[0], format!("{TREE}/0"));
-        let gzip = [("Accept-Encoding".to_owned(), "gzip".to_owned())];
-        let response = call(agent.ip, ("GET", &target(1)), &gzip, None).expect("a response");
+        let response =
+            caller.call(&format!("GET {}", target(1)), &[("Accept-Encoding", b"gzip")], b"");
         let mut body = Vec::new();
         flate2::read::GzDecoder::new(&*response.body).read_to_end(&mut body).expect("it is gzip");
         assert!(body == expected, "status {}", response.status);

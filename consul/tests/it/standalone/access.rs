@@ -10,7 +10,8 @@ use uwasa_catalog::{api, entry};
 use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::{dev, server};
-use crate::support::agent::{Agent, call};
+use crate::support::agent::Agent;
+use crate::support::protocol::dev_with_callers;
 
 fn connect(agent: &Agent, port: u16) -> TcpStream {
     let stream = TcpStream::connect((agent.ip, port)).unwrap();
@@ -135,17 +136,37 @@ fn the_server_port_applies_the_limits_of_the_server_to_typed_requests() {
 
 #[test]
 fn a_request_is_refused_before_its_body_is_read() {
-    let agent = dev(&json!({"http_config": {"write_token": "secret"}}));
-    for (target, expected) in [("snapshot", 403), ("kv/a", 403), ("kv/a?token=secret", 413)] {
-        let head =
-            format!("PUT /v1/{target} HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000000\r\n\r\n");
-        assert_eq!(status(&mut connect(&agent, 8500), &head), expected, "{target}");
+    let (_agent, callers) = dev_with_callers(&json!({"http_config": {"write_token": "secret"}}));
+    for caller in callers {
+        for (target, expected) in [("snapshot", 403), ("kv/a", 403), ("kv/a?token=secret", 413)] {
+            for headers in [&[][..], &[("Expect", &b"100-continue"[..])]] {
+                let mut upload =
+                    caller.begin(&format!("PUT /v1/{target}"), headers, 1_000_000_000).unwrap();
+                assert_eq!(upload.first_status().unwrap(), expected, "{caller:?}: {target}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_caller_that_waits_with_its_body_is_told_to_continue() {
+    let (agent, callers) = dev_with_callers(&json!({}));
+    let backup = agent.send("GET", "/v1/snapshot", &Value::Null).body;
+    for caller in callers {
+        for (line, body) in [("PUT /v1/kv/a", &b"1"[..]), ("PUT /v1/snapshot", &backup)] {
+            let mut upload =
+                caller.begin(line, &[("Expect", b"100-Continue")], body.len()).unwrap();
+            assert_eq!(upload.first_status().unwrap(), 100, "{caller:?}: {line}");
+            upload.send(body);
+            assert_eq!(upload.response().unwrap().status, 200, "{caller:?}: {line}");
+        }
     }
 }
 
 #[test]
 fn allow_write_http_from_covers_every_write() {
-    let agent = dev(&json!({"http_config": {"allow_write_http_from": ["192.0.2.0/24"]}}));
+    let (_agent, callers) =
+        dev_with_callers(&json!({"http_config": {"allow_write_http_from": ["192.0.2.0/24"]}}));
     for (method, target) in [
         ("PUT", "/v1/kv/a"),
         ("DELETE", "/v1/kv/?recurse"),
@@ -157,7 +178,13 @@ fn allow_write_http_from_covers_every_write() {
         ("POST", "/v1/query"),
         ("POST", "/v1/operator/keyring"),
     ] {
-        assert_eq!(agent.send(method, target, &Value::Null).status, 403, "{target}");
+        for caller in &callers {
+            assert_eq!(
+                caller.status(&format!("{method} {target}"), &[], b""),
+                403,
+                "{caller:?}: {target}"
+            );
+        }
     }
 }
 
@@ -208,14 +235,13 @@ fn a_write_is_made_and_answered_when_its_caller_half_closes() {
 
 #[test]
 fn a_blocking_query_ends_when_its_caller_hangs_up() {
-    let agent = dev(&json!({"limits": {"http_max_conns_per_client": 2}}));
-    for _ in 0..4 {
-        let query = b"GET /v1/kv/a?index=999999&wait=10m HTTP/1.1\r\nHost: a\r\n\r\n";
-        connect(&agent, 8500).write_all(query).unwrap();
+    let (_agent, callers) = dev_with_callers(&json!({"limits": {"http_max_conns_per_client": 2}}));
+    for caller in callers.iter().flat_map(|it| [it; 4]) {
+        drop(wait_for("room for a query", || {
+            caller.begin("GET /v1/kv/a?index=999999&wait=10m", &[], 0).ok()
+        }));
         wait_for("room for a request", || {
-            call(agent.ip, ("GET", "/v1/status/leader"), &[], None)
-                .ok()
-                .filter(|answer| answer.status == 200)
+            caller.try_call("GET /v1/status/leader", &[], b"").is_ok_and(|it| it.status == 200)
         });
     }
 }

@@ -11,6 +11,7 @@ use uwasa_testkit::wait::wait_for;
 
 use super::{dev, put};
 use crate::support::agent::{Agent, Response, call};
+use crate::support::protocol::dev_with_callers;
 
 fn ask(agent: &Agent, target: &str) -> Response {
     call(agent.ip, ("GET", target), &[], None).expect("a response")
@@ -77,15 +78,15 @@ fn unrelated_writes_wake_no_blocking_query() {
 
 #[test]
 fn a_write_wakes_its_blocking_query() {
-    let agent = dev(&json!({}));
-    for number in 0..50 {
+    let (agent, callers) = dev_with_callers(&json!({}));
+    for (number, caller) in (0..50).zip(callers.iter().cycle()) {
         put(&agent, "/v1/kv/a", &json!(number));
         let index = index(&ask(&agent, "/v1/kv/a"));
-        let answer = wait(&agent, format!("/v1/kv/a?index={index}&wait=10m&raw"));
+        let mut query =
+            caller.begin(&format!("GET /v1/kv/a?index={index}&wait=10m&raw"), &[], 0).unwrap();
         sleep(Duration::from_millis(20));
         put(&agent, "/v1/kv/a", &json!(number + 1));
-        let answer = answer.recv().expect("a response");
-        assert_eq!(answer.text(), (number + 1).to_string());
+        assert_eq!(query.response().unwrap().text(), (number + 1).to_string(), "{caller:?}");
     }
 }
 
@@ -125,65 +126,110 @@ fn connections_past_the_per_client_limit_get_429() {
 
 #[test]
 fn a_write_needs_the_write_token() {
-    let agent = dev(&json!({"http_config": {"write_token": "secret"}}));
-    let write = |headers: &[(String, String)]| {
-        call(agent.ip, ("PUT", "/v1/kv/a"), headers, Some(b"1")).expect("a response").status
-    };
-    assert_eq!(write(&[]), 403);
-    assert_eq!(write(&[("X-Consul-Token".into(), "other".into())]), 403);
-    assert_eq!(write(&[("X-Consul-Token".into(), "secret".into())]), 200);
-    assert_eq!(ask(&agent, "/v1/kv/a?raw").text(), "1", "anybody may read");
+    let (_agent, callers) = dev_with_callers(&json!({"http_config": {"write_token": "secret"}}));
+    for caller in callers {
+        let write =
+            |token: &[u8]| caller.status("PUT /v1/kv/a", &[("X-Consul-Token", token)], b"1");
+        assert_eq!(caller.status("PUT /v1/kv/a", &[], b"1"), 403, "{caller:?}");
+        assert_eq!(
+            [write(b"other"), write(b"secret"), write(b"secret ")],
+            [403, 200, 200],
+            "{caller:?}"
+        );
+        assert_eq!(caller.call("GET /v1/kv/a?raw", &[], b"").text(), "1", "anybody may read");
+    }
 }
 
 #[test]
 fn a_blocked_path_is_blocked_when_percent_encoded() {
-    let agent = dev(&json!({"http_config": {
+    let (_agent, callers) = dev_with_callers(&json!({"http_config": {
         "block_endpoints": ["/v1/operator/"], "allow_write_http_from": ["192.0.2.0/24"],
     }}));
-    for target in ["/v1/operator/keyring", "/v1/operator/%6beyring", "/v1/%6Fperator/keyring"] {
-        assert_eq!(ask(&agent, target).status, 403, "{target}");
+    for caller in callers {
+        for line in
+            ["GET /v1/operator/keyring", "GET /v1/operator/%6beyring", "GET /v1/%6Fperator/keyring"]
+        {
+            assert_eq!(caller.status(line, &[], b""), 403, "{caller:?}: {line}");
+        }
+        for line in ["PUT /v1/agent/check/register", "PUT /v1/%61gent/check/register"] {
+            let check = br#"{"Name": "a", "TTL": "1m"}"#;
+            assert_eq!(caller.status(line, &[], check), 403, "{caller:?}: {line}");
+        }
+        assert_eq!(caller.status("GET /v1/status/leader", &[], b""), 200);
     }
-    for target in ["/v1/agent/check/register", "/v1/%61gent/check/register"] {
-        let check = br#"{"Name": "a", "TTL": "1m"}"#;
-        let answer = call(agent.ip, ("PUT", target), &[], Some(check)).expect("a response");
-        assert_eq!(answer.status, 403, "{target}");
-    }
-    assert_eq!(ask(&agent, "/v1/status/leader").status, 200);
 }
 
 #[test]
 fn cross_origin_writes_are_refused() {
-    let agent = dev(&json!({}));
-    let write = |agent: &Agent, origin: &str| {
-        let origin = [("Origin".to_owned(), origin.to_owned())];
-        call(agent.ip, ("PUT", "/v1/kv/a"), &origin, Some(b"1")).expect("a response").status
-    };
-    assert_eq!(write(&agent, "http://pages.example"), 403);
-    assert_eq!(write(&agent, "null"), 403);
-    assert_eq!(write(&agent, &format!("http://{}:8500", agent.ip)), 200, "its own page");
-    let allowed = json!({"http_config": {"response_headers": {
-        "Access-Control-Allow-Origin": "http://pages.example",
-    }}});
-    let agent = dev(&allowed);
-    assert_eq!(write(&agent, "http://pages.example"), 200);
-    assert_eq!(write(&agent, "http://other.example"), 403);
+    let allowed = json!({"Access-Control-Allow-Origin": "http://pages.example"});
+    for (headers, of_pages) in [(json!({}), 403), (allowed, 200)] {
+        let (_agent, callers) =
+            dev_with_callers(&json!({"http_config": {"response_headers": headers}}));
+        for caller in callers {
+            let write = |origin: &str| {
+                caller.status("PUT /v1/kv/a", &[("Origin", origin.as_bytes())], b"1")
+            };
+            let origins =
+                ["http://pages.example", "http://other.example", "null", &caller.origin()];
+            assert_eq!(origins.map(write), [of_pages, 403, 403, 200], "{caller:?}");
+        }
+    }
 }
 
 #[test]
 fn a_header_that_is_not_ascii_does_not_count_as_absent() {
-    let agent = dev(&json!({}));
-    let cases: [(&[u8], &str); 3] = [
-        ("Origin: http://b\u{fc}ro.example".as_bytes(), "403"),
-        (b"Origin: http://b\xfcro.example", "403"),
-        (b"X-Consul-Namespace: b\xfcro", "400"),
+    let tokens = json!({"initial_management": "root", "default": "root"});
+    let (_agent, callers) = dev_with_callers(
+        &json!({"acl": {"enabled": true, "default_policy": "deny", "tokens": tokens}}),
+    );
+    let cases: [(&str, &str, &[u8], u16); 8] = [
+        ("PUT", "X-Other", b"b\xfcro", 200),
+        ("PUT", "Origin", "http://b\u{fc}ro.example".as_bytes(), 403),
+        ("PUT", "Origin", b"http://b\xfcro.example", 403),
+        ("PUT", "X-Consul-Namespace", b"b\xfcro", 400),
+        ("PUT", "X-Consul-Token", "\u{feff}root".as_bytes(), 403),
+        ("PUT", "Authorization", b"Bearer root\xa0", 403),
+        ("GET", "X-Consul-Token", "\u{feff}root".as_bytes(), 403),
+        ("GET", "X-Consul-Token", b"\xff", 403),
     ];
-    for (header, status) in cases {
-        let head = b"PUT /v1/kv/a HTTP/1.1\r\nConnection: close\r\nContent-Length: 0\r\n";
-        let (mut stream, mut answer) = (TcpStream::connect((agent.ip, 8500)).unwrap(), Vec::new());
-        stream.write_all(&[head, header, b"\r\n\r\n"].concat()).unwrap();
-        stream.read_to_end(&mut answer).unwrap();
-        let answer = String::from_utf8_lossy(&answer);
-        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{answer}");
+    for caller in callers {
+        for (method, name, value, status) in cases {
+            let found = caller.status(&format!("{method} /v1/kv/a"), &[(name, value)], b"");
+            assert_eq!(found, status, "{caller:?}: {method} with {name}");
+        }
+    }
+}
+
+#[test]
+fn a_response_has_the_same_headers_and_body_in_both_protocols() {
+    let headers = json!({"X-Own": "1", "Keep-Alive": "timeout=5"});
+    let (agent, callers) = dev_with_callers(&json!({"http_config": {"response_headers": headers}}));
+    agent.write("/v1/kv/small", "1");
+    agent.write("/v1/kv/large", &"x".repeat(300_000));
+    for (key, coding) in
+        [("small", "identity"), ("small", "gzip"), ("large", "identity"), ("large", "gzip")]
+    {
+        let [first, second] = callers.each_ref().map(|caller| {
+            let mut response = caller.call(
+                &format!("GET /v1/kv/{key}"),
+                &[("Accept-Encoding", coding.as_bytes())],
+                b"",
+            );
+            assert!(
+                response.header("Date").is_some() && response.header("X-Own").is_some(),
+                "{caller:?}"
+            );
+            // HTTP/2 forbids the second.
+            response.headers.retain(|(name, _)| name != "date" && name != "keep-alive");
+            response.headers.sort();
+            response
+        });
+        assert_eq!(
+            (first.status, first.headers),
+            (second.status, second.headers),
+            "{key} {coding}"
+        );
+        assert!(first.body == second.body, "{key} {coding}");
     }
 }
 

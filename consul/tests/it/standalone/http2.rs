@@ -1,22 +1,16 @@
-//! HTTP/2 on the HTTPS port: each stream has the limits and protections of a connection of HTTP/1.
-
-use std::sync::Arc;
+//! What only HTTP/2 has: streams, their limits and their flow control. The other tests of the listener run over both protocols.
 
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
 use nix::sys::signal::Signal;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::{ClientConfig, RootCertStore};
 use serde_json::{Value, json};
-use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
-use tokio_rustls::TlsConnector;
 use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::tls::by_https;
 use crate::support::agent::Agent;
 use crate::support::authority::{Authority, SERVER};
+use crate::support::protocol::connect_by_http2;
 
 struct Client {
     runtime: Runtime,
@@ -26,30 +20,13 @@ struct Client {
 impl Client {
     /// `window`: how many bytes of each response it takes before it is read.
     fn new(agent: &Agent, window: u32) -> Self {
-        let mut known = RootCertStore::empty();
-        known.add(CertificateDer::from_pem_file(agent.dir.path().join("ca.pem")).unwrap()).unwrap();
-        #[expect(deprecated, reason = "the other provider needs a C library")]
-        let config =
-            ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let config = config.with_safe_default_protocol_versions().unwrap();
-        let mut config = config.with_root_certificates(known).with_no_client_auth();
-        config.alpn_protocols = vec![b"h2".to_vec()];
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
             .build()
             .unwrap();
-        let sender = runtime.block_on(async {
-            let stream = TcpStream::connect((agent.ip, 8501)).await.unwrap();
-            let stream = TlsConnector::from(Arc::new(config))
-                .connect(SERVER.try_into().unwrap(), stream)
-                .await;
-            let mut builder = h2::client::Builder::new();
-            builder.initial_window_size(window).initial_connection_window_size(1 << 30);
-            let (sender, connection) = builder.handshake(stream.unwrap()).await.unwrap();
-            tokio::spawn(connection);
-            sender
-        });
+        let ca = agent.dir.path().join("ca.pem");
+        let (sender, _) = runtime.block_on(connect_by_http2(agent.ip, &ca, window)).unwrap();
         Self { runtime, sender }
     }
 
@@ -111,8 +88,7 @@ fn a_stream_has_the_protections_of_a_connection() {
     let (large, own) = ("x".repeat(600_001), format!("https://{SERVER}:8501"));
     let head = |length: usize| [("x-padding", &large[..length])];
     for (line, headers, body, status) in [
-        ("PUT kv/b", &[("origin", "https://elsewhere")][..], "1", 403),
-        ("PUT kv/b", &[("origin", "https://elsewhere"), ("host", "elsewhere")], "1", 403),
+        ("PUT kv/b", &[("origin", "https://elsewhere"), ("host", "elsewhere")][..], "1", 403),
         ("PUT kv/b", &[("origin", &own)], &large[1..], 200),
         ("PUT kv/c", &[], &large, 413),
         ("GET kv/a", &head(60_000), "", 200),

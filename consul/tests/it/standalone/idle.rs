@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use uwasa_catalog::rpc::Hello;
 use uwasa_testkit::wait::{DEADLINE, wait_for};
 
-use super::dev;
 use crate::support::agent::{Agent, call};
+use crate::support::protocol::dev_with_callers;
 
 /// Opens connections that send these bytes, and then nothing.
 fn stall(agent: &Agent, port: u16, count: usize, bytes: &[u8]) -> Vec<TcpStream> {
@@ -30,27 +30,37 @@ fn put_eventually(agent: &Agent, target: &str, body: &[u8]) {
 
 #[test]
 fn idle_connections_give_way_to_a_request_from_the_same_address() {
-    let agent = dev(&json!({"limits": {"http_max_conns_per_client": 3}}));
-    for sent in [
-        "",
-        "GET /v1/status/leader HTTP/1.1\r\n\r\n",
-        "GET /v1/snapshot HTTP/1.1\r\n\r\n",
-        "PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 9\r\n\r\nx",
-        "PUT /v1/snapshot HTTP/1.1\r\nContent-Length: 9\r\n\r\nx",
-    ] {
-        let _idle = stall(&agent, 8500, 10, sent.as_bytes());
-        put_eventually(&agent, "/v1/kv/a", b"1");
+    let (agent, callers) = dev_with_callers(&json!({"limits": {"http_max_conns_per_client": 3}}));
+    let silent = stall(&agent, 8500, 10, b"");
+    put_eventually(&agent, "/v1/kv/a", b"1");
+    drop(silent);
+    for caller in callers {
+        for (line, length) in [
+            ("GET /v1/status/leader", 0),
+            ("GET /v1/snapshot", 0),
+            ("PUT /v1/kv/a", 9),
+            ("PUT /v1/snapshot", 9),
+        ] {
+            // Those beyond the limit are refused.
+            let mut idle: Vec<_> =
+                (0..10).filter_map(|_| caller.begin(line, &[], length).ok()).collect();
+            idle.iter_mut().for_each(|it| it.send(&b"x"[..length.min(1)]));
+            put_eventually(&agent, "/v1/kv/a", b"1");
+        }
     }
 }
 
 #[test]
 fn idle_uploads_give_way_to_a_restore() {
-    let agent = dev(&json!({}));
+    let (agent, callers) = dev_with_callers(&json!({}));
     let backup = agent.send("GET", "/v1/snapshot", &Value::Null).body;
-    let head = b"PUT /v1/snapshot HTTP/1.1\r\nContent-Length: 99\r\nExpect: 100-continue\r\n\r\n";
-    let mut idle = stall(&agent, 8500, 12, head);
-    idle.iter_mut().for_each(|stream| stream.read_exact(&mut [0]).unwrap());
-    put_eventually(&agent, "/v1/snapshot", &backup);
+    for caller in callers {
+        let begin =
+            |_| caller.begin("PUT /v1/snapshot", &[("Expect", b"100-continue")], 99).unwrap();
+        let mut idle: Vec<_> = (0..12).map(begin).collect();
+        idle.iter_mut().for_each(|upload| _ = upload.first_status().unwrap());
+        put_eventually(&agent, "/v1/snapshot", &backup);
+    }
 }
 
 #[test]

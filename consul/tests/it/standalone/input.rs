@@ -7,14 +7,19 @@ use serde_json::json;
 use uwasa_testkit::wait::wait_for;
 
 use super::dev;
-use crate::support::agent::{Response, call};
+use crate::support::agent::call;
+use crate::support::protocol::{Caller, dev_with_callers};
 
 #[test]
 fn invalid_bodies_get_a_short_error() {
-    let agent = dev(&json!({}));
-    let put = |target: &str, body: &[u8]| -> Response {
-        call(agent.ip, ("PUT", target), &[], Some(body)).expect("a response")
-    };
+    let (agent, callers) = dev_with_callers(&json!({}));
+    callers.iter().for_each(send_invalid_bodies);
+    assert_eq!(agent.get("/v1/kv/a")[0]["Value"], "AA==");
+    assert_eq!(agent.get("/v1/status/leader").as_str().map(str::is_empty), Some(false));
+}
+
+fn send_invalid_bodies(caller: &Caller) {
+    let put = |target: &str, body: &[u8]| caller.call(&format!("PUT {target}"), &[], body);
     let deep = "[".repeat(100_000);
     let nested = format!("{{\"Name\":{}", "{\"a\":".repeat(10_000));
     let bodies: [&[u8]; 8] = [
@@ -48,8 +53,6 @@ fn invalid_bodies_get_a_short_error() {
     assert_eq!(put("/v1/kv/large", &large[1..]).status, 200);
     assert_eq!(put("/v1/kv/a%00b", b"1").status, 400, "nobody could read this key");
     assert_eq!(put("/v1/kv/a", b"\0").status, 200, "values are bytes");
-    assert_eq!(agent.get("/v1/kv/a")[0]["Value"], "AA==");
-    assert_eq!(agent.get("/v1/status/leader").as_str().map(str::is_empty), Some(false));
 }
 
 #[test]
@@ -88,15 +91,17 @@ fn malformed_requests_are_refused_and_partial_ones_block_nobody() {
 
 #[test]
 fn user_input_injects_no_header_html_or_escape_sequence() {
-    let agent = dev(&json!({}));
+    let (agent, callers) = dev_with_callers(&json!({}));
     let name = "a\r\nX-Forged: 1\u{1b}[2J<script>";
     let body = json!({"Name": name, "Check": {"TTL": "10m", "Notes": name}});
     let answer = agent.put("/v1/agent/service/register", &body);
     assert_eq!(answer.status, 200, "{}", answer.text());
     for target in ["/v1/agent/services", "/v1/agent/health/service/name/a%0d%0aX-Forged:%201"] {
-        let answer = call(agent.ip, ("GET", target), &[], None).expect("a response");
-        assert_eq!(answer.header("X-Forged"), None, "{target}");
-        assert_ne!(answer.header("Content-Type"), Some("text/html"), "{target}");
+        for caller in &callers {
+            let answer = caller.call(&format!("GET {target}"), &[], b"");
+            assert_eq!(answer.header("X-Forged"), None, "{target}");
+            assert_ne!(answer.header("Content-Type"), Some("text/html"), "{target}");
+        }
     }
     assert!(!agent.log().contains('\u{1b}'), "{}", agent.log());
 }

@@ -5,4 +5,5 @@ pub(crate) mod authority;
 pub(crate) mod cluster;
 pub(crate) mod fixtures;
 pub(crate) mod packet;
+pub(crate) mod protocol;
 pub(crate) mod value;
