@@ -21,6 +21,7 @@ mod fetched;
 mod gossip;
 mod http;
 mod http_client;
+mod issuer;
 mod logging;
 mod process;
 mod rng;

@@ -39,6 +39,23 @@ NEEDLESS_WAKE_UPS: dict[str, str] = {
         "the new instance has no check, and 1.8.7 rewrites that of the first"
     ),
 }
+# Patterns for "VERDICT METHOD; JWT; SELECTOR" in logins.py, where the verdict is ours, and why it differs from Consul's.
+DIFFERENT_LOGINS: dict[str, str] = {
+    r"^refuses .*; value\.\w+ matches ": "in 1.8.7, a missing claim matches every pattern",
+    r'^refuses OIDCDiscoveryURL .*; (aud null|(iat|exp) "\d+");': "a claim must have the type of RFC 7519",
+    r"^\w+ (ClaimMappings|BindName \S+); claim (9007199254740993|1e\+19);": "1.8.7 rounds large numbers",
+    r"^admits key set: a key (with n form 1|beside (an unknown kind|null));": "1.8.7 refuses a whole key set for one odd key",
+    r"^admits a mapping to a-b; .*; value\.a-b ": "1.8.7 refuses a selector with a hyphen in a name",
+    r'^admits \w+ (null|""|\[\]|false); a plain JWT': "an empty setting counts as unset",
+}
+# The same for refusals that count as a difference unless `migrate check` names the method.
+NAMED_REFUSALS: dict[str, str] = {
+    r"^refuses (short-rsa|P-521) by |^refuses PEM beside (short-rsa|P-521);": "the key is too short, or on P-521",
+    r"^refuses .* by (JWKSURL|JWTValidationPubKeys), JWTSupportedAlgs \[\"": "1.8.7 ignores JWTSupportedAlgs",
+    r'^refuses key set: a key with (alg "RSA-OAEP"|use "enc");': "a key for encryption verifies nothing",
+    r"^refuses key set: a redirect;": "redirects are not followed",
+    r"^refuses (ClockSkewLeeway true|BoundAudiences \{\});": "a setting must have its type",
+}
 # Fields that only one of the two releases has, or that name the build.
 SKIPPED_FIELDS = {"ContentHash", "Interval", "Timeout", "What"}
 

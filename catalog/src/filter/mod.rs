@@ -4,6 +4,7 @@ mod cost;
 mod parse;
 mod row;
 pub mod schema;
+mod selector;
 
 use serde_json::Value;
 

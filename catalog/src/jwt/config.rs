@@ -27,7 +27,8 @@ const OF_OIDC: [&str; 6] = [
 #[derive(Debug)]
 pub(crate) struct Config {
     pub(crate) source: KeySource,
-    pub(crate) algorithms: Vec<Algorithm>,
+    /// `None`: every supported one.
+    pub(crate) algorithms: Option<Vec<Algorithm>>,
     pub(crate) audiences: Vec<String>,
     /// Empty: any.
     pub(crate) issuer: String,
@@ -38,6 +39,8 @@ pub(crate) struct Config {
     pub(crate) clock_skew: i64,
     pub(crate) expiration_leeway: i64,
     pub(crate) not_before_leeway: i64,
+    /// Whether any of these three is set.
+    pub(crate) has_leeways: bool,
 }
 
 /// The entries that have not been read yet, by key in lower case, each with its key as it was written.
@@ -118,6 +121,11 @@ impl Entries {
         Ok(claims)
     }
 
+    fn has_leeway(&self, key: &str) -> bool {
+        let value = self.0.get(&key.to_ascii_lowercase());
+        value.and_then(|(_, value)| nanoseconds(value)).is_some_and(|nanos| nanos != 0)
+    }
+
     /// Whole seconds. As in Consul, a number counts nanoseconds, 0 means the default, and a negative one means none.
     fn leeway(&mut self, key: &'static str, default: i64) -> Result<i64, InvalidMethod> {
         let nanos = self.take((key, "a duration such as \"90s\", or nanoseconds"), nanoseconds)?;
@@ -143,17 +151,18 @@ impl Entries {
         }
     }
 
-    fn algorithms(&mut self) -> Result<Vec<Algorithm>, InvalidMethod> {
+    fn algorithms(&mut self) -> Result<Option<Vec<Algorithm>>, InvalidMethod> {
         let names = self.texts("JWTSupportedAlgs")?;
         if names.is_empty() {
-            return Ok(vec![Algorithm::Rs256]);
+            return Ok(None);
         }
         // Consul also takes ES512, which `ring` lacks. A method that has it beside others works with those.
         let is_spare = |name: &&String| *name == "ES512" && names.iter().any(|it| it != "ES512");
         let needed = names.iter().filter(|name| !is_spare(name));
         needed
             .map(|it| Algorithm::named(it).ok_or_else(|| InvalidMethod::Algorithm(shown(it))))
-            .collect()
+            .collect::<Result<_, _>>()
+            .map(Some)
     }
 
     fn finish(self) -> Result<(), InvalidMethod> {
@@ -181,6 +190,7 @@ impl Config {
         let issuer = entries.text("BoundIssuer")?;
         let (values, lists) =
             (entries.mappings("ClaimMappings")?, entries.mappings("ListClaimMappings")?);
+        let has_leeways = LEEWAYS.iter().any(|key| entries.has_leeway(key));
         let clock_skew = entries.leeway("ClockSkewLeeway", CLOCK_SKEW)?;
         let expiration_leeway = entries.leeway("ExpirationLeeway", CLAIM_LEEWAY)?;
         let not_before_leeway = entries.leeway("NotBeforeLeeway", CLAIM_LEEWAY)?;
@@ -188,9 +198,12 @@ impl Config {
             // A misspelt key is the likely reason for a missing source.
             entries.finish()?;
         }
+        let source = source?;
+        // As in Consul, only OpenID Connect has a default.
+        let default = matches!(source, KeySource::Discovery { .. }).then(|| vec![Algorithm::Rs256]);
         Ok(Self {
-            source: source?,
-            algorithms,
+            source,
+            algorithms: algorithms.or(default),
             audiences,
             issuer,
             values,
@@ -198,7 +211,13 @@ impl Config {
             clock_skew,
             expiration_leeway,
             not_before_leeway,
+            has_leeways,
         })
+    }
+
+    /// Whether the keys come from `OIDCDiscoveryURL`, so that a JWT is judged as an ID token of OpenID Connect.
+    pub(crate) const fn is_openid(&self) -> bool {
+        matches!(self.source, KeySource::Discovery { .. })
     }
 }
 

@@ -2,6 +2,8 @@
 
 use thiserror::Error;
 
+const ALGORITHMS: &str = "RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384 or EdDSA";
+
 #[derive(PartialEq, Eq, Debug, Error)]
 pub(crate) enum InvalidMethod {
     #[error("invalid Name {0:?}: use 1 to 128 letters, digits, '-' and '_'")]
@@ -26,14 +28,14 @@ pub(crate) enum InvalidMethod {
     Sources,
     #[error("Config.{0} has no effect without {1}: remove it")]
     StrayCa(&'static str, &'static str),
-    #[error(
-        "Config.JWTSupportedAlgs cannot have {0:?}: use RS256, RS384, RS512, PS256, PS384, PS512, ES256 or ES384"
-    )]
+    #[error("Config.JWTSupportedAlgs cannot have {0:?}: use {ALGORITHMS}")]
     Algorithm(String),
     #[error("Config.{0} maps two claims to {1:?}: give each claim a name of its own")]
     TwoClaims(&'static str, String),
     #[error("its keys cannot be loaded: {0}")]
     Keys(String),
+    #[error("its keys cannot be used: {0}")]
+    UnusableKeys(String),
 }
 
 #[derive(PartialEq, Eq, Debug, Error)]
@@ -44,6 +46,10 @@ pub(crate) enum InvalidJwt {
     Malformed,
     #[error("its header has crit, and no extension is supported")]
     Critical,
+    #[error("its kid must be a text")]
+    KeyId,
+    #[error("its algorithm {0:?} is not supported: have the issuer sign with {ALGORITHMS}")]
+    Unsupported(String),
     #[error("its algorithm {0:?} is not in the method's JWTSupportedAlgs")]
     Algorithm(String),
     #[error("no key of the auth method verifies its signature")]

@@ -4,12 +4,14 @@
 
 mod config;
 mod error;
+mod key_set;
 mod keys;
 mod token;
 
 pub(crate) use config::{Config, write_leeways_as_numbers};
 pub(crate) use error::{InvalidJwt, InvalidMethod};
-pub use keys::{Algorithm, FetchError, Key, KeySource, Material, Signed, key_set, key_set_url};
+pub use key_set::{FetchError, KeySet, key_set, key_set_url, without_query};
+pub use keys::{Algorithm, Key, KeySource, Material, Signed, Unusable};
 pub(crate) use token::Jwt;
 
 /// The only type of auth method that can log in.

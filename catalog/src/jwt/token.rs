@@ -28,13 +28,20 @@ fn object(part: &str) -> Result<Value, InvalidJwt> {
     value.filter(Value::is_object).ok_or(InvalidJwt::Malformed)
 }
 
+fn is_optional_text(value: &Value) -> bool {
+    value.is_null() || value.is_string()
+}
+
 impl<'a> Jwt<'a> {
     pub(crate) fn parse(text: &'a str) -> Result<Self, InvalidJwt> {
         let (message, signature) = text.trim().rsplit_once('.').ok_or(InvalidJwt::Malformed)?;
         let (header, payload) = message.split_once('.').ok_or(InvalidJwt::Malformed)?;
         let header = object(header)?;
-        if header.get("crit").is_some() {
+        if !header["crit"].is_null() && !header["crit"].as_array().is_some_and(Vec::is_empty) {
             return Err(InvalidJwt::Critical);
+        }
+        if !is_optional_text(&header["kid"]) {
+            return Err(InvalidJwt::KeyId);
         }
         Ok(Self {
             algorithm: header["alg"].as_str().ok_or(InvalidJwt::Malformed)?.to_owned(),
@@ -47,8 +54,13 @@ impl<'a> Jwt<'a> {
 
     /// Its algorithm, if the auth method allows that.
     pub(crate) fn algorithm(&self, config: &Config) -> Result<Algorithm, InvalidJwt> {
-        let allowed = Algorithm::named(&self.algorithm).filter(|it| config.algorithms.contains(it));
-        allowed.ok_or_else(|| InvalidJwt::Algorithm(shown(&self.algorithm)))
+        match (Algorithm::named(&self.algorithm), &config.algorithms) {
+            (None, _) => Err(InvalidJwt::Unsupported(shown(&self.algorithm))),
+            (Some(own), Some(listed)) if !listed.contains(&own) => {
+                Err(InvalidJwt::Algorithm(shown(&self.algorithm)))
+            }
+            (Some(own), _) => Ok(own),
+        }
     }
 
     /// What must be verified. `None`: none of these keys can have signed it.
@@ -66,8 +78,17 @@ impl<'a> Jwt<'a> {
     /// Its claims, if they hold at this time since 1970, in nanoseconds. The signature must have been verified.
     pub(crate) fn claims(&self, config: &Config, wall: u64) -> Result<Value, InvalidJwt> {
         let claims = object(self.payload)?;
-        check_times(&claims, config, i64::try_from(wall / SECOND).unwrap_or(i64::MAX))?;
-        check_audience(&claims["aud"], &config.audiences)?;
+        let now = i64::try_from(wall / SECOND).unwrap_or(i64::MAX);
+        if config.is_openid() && !config.has_leeways {
+            check_times_of_id_token(&claims, config, now)?;
+        } else {
+            check_times(&claims, config, now)?;
+        }
+        let texts: &[&str] = if config.is_openid() { &["sub"] } else { &["iss", "sub", "jti"] };
+        if let Some(name) = texts.iter().find(|it| !is_optional_text(&claims[it])) {
+            return Err(InvalidJwt::Claim((*name).to_owned(), "a text"));
+        }
+        check_audience(claims.get("aud"), config)?;
         if !config.issuer.is_empty() && claims["iss"] != *config.issuer {
             return Err(InvalidJwt::Issuer("BoundIssuer"));
         }
@@ -103,16 +124,37 @@ fn check_times(claims: &Value, config: &Config, now: i64) -> Result<(), InvalidJ
     }
 }
 
-fn check_audience(claim: &Value, bound: &[String]) -> Result<(), InvalidJwt> {
+/// As in Consul, an ID token must have `exp` and ends exactly then, and its `iat` does not count.
+fn check_times_of_id_token(claims: &Value, config: &Config, now: i64) -> Result<(), InvalidJwt> {
+    let no_number = |name: &str| InvalidJwt::Claim(name.to_owned(), "a number");
+    if claims.get("iat").is_some_and(|it| !it.is_number()) {
+        return Err(no_number("iat"));
+    }
+    let (start, end) =
+        (time(claims, "nbf")?, time(claims, "exp")?.ok_or_else(|| no_number("exp"))?);
+    match (start.map_or(0, |it| it.saturating_sub(now)), now.saturating_sub(end)) {
+        (_, late) if late >= 0 => Err(InvalidJwt::Expired(late)),
+        (early, _) if early > config.clock_skew => Err(InvalidJwt::Early(early)),
+        _ => Ok(()),
+    }
+}
+
+fn check_audience(claim: Option<&Value>, config: &Config) -> Result<(), InvalidJwt> {
+    let bound = &config.audiences;
     let named = match claim {
-        Value::Null => &[],
-        Value::Array(all) => all.as_slice(),
-        one => std::slice::from_ref(one),
+        None => &[],
+        Some(Value::Array(all)) => all.as_slice(),
+        Some(one) => std::slice::from_ref(one),
     };
     if !named.iter().all(Value::is_string) {
         Err(InvalidJwt::Claim("aud".to_owned(), "a text or a list of texts"))
     } else if bound.is_empty() {
-        if named.is_empty() { Ok(()) } else { Err(InvalidJwt::UnboundAudience) }
+        // Every ID token has an audience, so Consul accepts any.
+        if named.is_empty() || config.is_openid() {
+            Ok(())
+        } else {
+            Err(InvalidJwt::UnboundAudience)
+        }
     } else if named.iter().any(|it| bound.iter().any(|wanted| it == wanted)) {
         Ok(())
     } else {

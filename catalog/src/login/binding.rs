@@ -23,15 +23,16 @@ const SCHEMA: Kind = Kind::Object(&[
 const SELECTORS_MAX: usize = 4_096;
 const TEMPLATED: &str = "templated-policy";
 
-/// The mapped claims of an identity, in the form of [`SCHEMA`]. A claim that the JWT lacks is absent, not empty.
+/// The mapped claims of an identity, in the form of [`SCHEMA`]. A claim that the JWT lacks, or that is null, is absent. A selector
+/// takes an absent list for an empty one, but as in Consul `groups in list` is false for it.
 pub(super) struct Claims(Value);
 
-/// A claim as text. As in Consul, a number loses its fraction.
+/// A claim as text. As in Consul, a number loses its fraction. Adding zero turns -0 into 0.
 fn text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Bool(it) => Some(it.to_string()),
-        Value::Number(it) if it.is_f64() => it.as_f64().map(|it| it.trunc().to_string()),
+        Value::Number(it) if it.is_f64() => it.as_f64().map(|it| (it.trunc() + 0.0).to_string()),
         Value::Number(it) => Some(it.to_string()),
         Value::Null | Value::Array(_) | Value::Object(_) => None,
     }
@@ -53,10 +54,9 @@ impl Claims {
             let Some(found) = find(claim) else { continue };
             let items = found.as_array().map_or(std::slice::from_ref(found), Vec::as_slice);
             let wrong = || InvalidJwt::Claim(shown(claim), "a list of texts, numbers or booleans");
-            lists.insert(
-                name.clone(),
-                items.iter().map(text).collect::<Option<_>>().ok_or_else(wrong)?,
-            );
+            let texts: Vec<_> = items.iter().map(text).collect::<Option<_>>().ok_or_else(wrong)?;
+            // As in Consul, an empty text is no item, so the claim `""` is an empty list.
+            lists.insert(name.clone(), texts.into_iter().filter(|it| !it.is_empty()).collect());
         }
         Ok(Self(json!({"value": values, "list": lists})))
     }
@@ -86,7 +86,7 @@ impl Selectors {
             let filter = Filter::parse(&rule.selector, &SCHEMA).map_err(invalid)?;
             self.0.insert(rule.selector.clone(), filter);
         }
-        let holds = self.0[&rule.selector].test(&claims.0, &mut Budget::default());
+        let holds = self.0[&rule.selector].selects(&claims.0, &mut Budget::default());
         holds.map_err(|why| invalid(why.to_string()))
     }
 }
@@ -128,7 +128,11 @@ fn pattern(rule: &BindingRule) -> Result<Pattern<'_>, InvalidRule> {
 
 /// Checks a rule that is about to be written.
 pub(super) fn check_rule(rule: &BindingRule, config: &Config) -> Result<(), InvalidRule> {
-    Filter::parse(&rule.selector, &SCHEMA).map_err(InvalidRule::Selector)?;
+    if Filter::parse(&rule.selector, &SCHEMA).map_err(InvalidRule::Selector)?.is_empty()
+        && !rule.selector.is_empty()
+    {
+        return Err(InvalidRule::BlankSelector);
+    }
     let (field, is_valid) = pattern(rule)?;
     let example = expand(field, |name| config.values.contains_key(name).then(|| "x".to_owned()))?;
     if is_valid(&example) { Ok(()) } else { Err(InvalidRule::Name(field.0, shown(field.1))) }
@@ -142,12 +146,14 @@ fn add<T: PartialEq>(all: &mut Vec<T>, link: Option<T>) {
 /// Adds what a rule gives to an identity in a datacenter. A role or policy that does not exist gives nothing.
 pub(super) fn bind(
     rule: &BindingRule,
-    claims: &Claims,
+    (claims, config): (&Claims, &Config),
     (acls, datacenter): (&Acls, &str),
     grants: &mut Grants,
 ) -> Result<(), Error> {
     let (field, is_valid) = pattern(rule)?;
-    let name = expand(field, |name| Some(claims.part_of_name(name)))?;
+    // The method may have lost a mapping since the rule was written.
+    let name =
+        expand(field, |name| config.values.contains_key(name).then(|| claims.part_of_name(name)))?;
     if !is_valid(&name) {
         return Err(Error::BoundName(rule.id, shown(&name)));
     }

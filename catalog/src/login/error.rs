@@ -28,6 +28,8 @@ pub(crate) enum Error {
     Rate,
     #[error("the keys of auth method {0:?} cannot be fetched: the leader's log says why")]
     NoKeys(String),
+    #[error("auth method {0:?} has no usable key: {1}")]
+    NoUsableKey(String, String),
     #[error("the leader has not fetched the keys or verified the signature in time: try again")]
     Timeout,
     #[error(
@@ -46,6 +48,8 @@ pub(crate) enum InvalidRule {
     OtherMethod,
     #[error("Selector is invalid: {0}")]
     Selector(String),
+    #[error("Selector has only white space: leave it empty to select every identity")]
+    BlankSelector,
     #[error("BindType cannot be {0:?}: use service, node, role, policy or templated-policy")]
     Type(String),
     #[error("BindVars needs the BindType templated-policy")]

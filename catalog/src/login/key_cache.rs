@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use uwasa_core::time::{Instant, SECOND};
 
-use crate::jwt::{Key, KeySource};
+use crate::jwt::{KeySet, KeySource};
 
 /// Logins a second on the leader, whether they succeed or not.
 pub(super) const RATE_MAX: u32 = 1_000;
@@ -25,7 +25,7 @@ pub struct Ticket(pub(super) u64);
 
 #[derive(Default)]
 pub(super) struct CachedKeys {
-    pub(super) keys: Vec<Key>,
+    pub(super) set: KeySet,
     /// That of the fetch which last changed the keys. A verdict on a signature holds only for these.
     pub(super) version: Ticket,
     /// When the last successful fetch began.
@@ -93,13 +93,13 @@ impl CachedKeys {
     }
 
     /// Takes the result of the running fetch, and returns the requests that have waited for it.
-    pub(super) fn finish(&mut self, result: Result<Vec<Key>, String>) -> Vec<u64> {
+    pub(super) fn finish(&mut self, result: Result<KeySet, String>) -> Vec<u64> {
         let Some((ticket, began)) = self.running.take() else { return Vec::new() };
         self.attempted = Some(began);
         match result {
-            Ok(keys) => {
-                if keys != self.keys {
-                    (self.keys, self.version) = (keys, ticket);
+            Ok(set) => {
+                if set != self.set {
+                    (self.set, self.version) = (set, ticket);
                 }
                 (self.fetched, self.error) = (Some(began), None);
             }

@@ -13,7 +13,7 @@ use super::{Credentials, LoginWrite};
 use crate::acl::names::{SHORT_NAME_MAX, is_valid_name, shown};
 use crate::acl::{ANONYMOUS, AuthMethod, BindingRule, Denied, Grants, Kind, Token};
 use crate::entry::{AclChange, LoginChange};
-use crate::jwt::{self, Config, InvalidJwt, InvalidMethod, Jwt, Key, KeySource, Signed};
+use crate::jwt::{self, Config, InvalidJwt, InvalidMethod, Jwt, KeySet, KeySource, Signed};
 use crate::store::Acls;
 
 /// How long a request may wait for keys and for its verification. That leaves room for two fetches that time out.
@@ -34,8 +34,8 @@ pub enum Job {
 /// The result of a [`Job`].
 #[derive(Debug)]
 pub enum Report {
-    /// The keys, or why there are none.
-    Loaded(Ticket, Result<Vec<Key>, String>),
+    /// The keys, or why they could not be loaded.
+    Loaded(Ticket, Result<KeySet, String>),
     /// Whether the signature is valid.
     Verified(Ticket, bool),
 }
@@ -128,6 +128,10 @@ impl Logins {
                 {
                     tracing::warn!(target: "agent", "the keys of an ACL auth method cannot be loaded: {why}");
                 }
+                let changed = result.as_ref().ok().filter(|it| **it != issuer.set);
+                if let Some(why) = changed.and_then(KeySet::why_useless) {
+                    tracing::warn!(target: "agent", "an ACL auth method has no usable key: {why}");
+                }
                 issuer.finish(result)
             }
             Report::Verified(ticket, is_valid) => {
@@ -178,8 +182,17 @@ impl Logins {
         if let Some(wait) = self.refresh(&source, cx) {
             return Ok(wait);
         }
-        match self.error_of(&source) {
-            Some(why) => Err(InvalidMethod::Keys(why.clone()).into()),
+        if let Some(why) = self.error_of(&source) {
+            return Err(InvalidMethod::Keys(why.clone()).into());
+        }
+        // An issuer may publish keys for other purposes, but each key that the method itself lists must take effect.
+        let judge = if matches!(source, KeySource::Pem(_)) {
+            KeySet::why_unusable
+        } else {
+            KeySet::why_useless
+        };
+        match self.issuers.get(&source).and_then(|it| judge(&it.set)) {
+            Some(why) => Err(InvalidMethod::UnusableKeys(why).into()),
             None => Ok(Decision::Propose(AclChange::Login(LoginChange::PutMethod(method)))),
         }
     }
@@ -205,7 +218,12 @@ impl Logins {
         let (mut grants, mut rules) = (Grants::default(), Vec::new());
         for rule in cx.acls.logins.rules_of(Some(&method.name)) {
             if self.selectors.holds(&rule.object, &claims)? {
-                binding::bind(&rule.object, &claims, (cx.acls, cx.datacenter), &mut grants)?;
+                binding::bind(
+                    &rule.object,
+                    (&claims, &config),
+                    (cx.acls, cx.datacenter),
+                    &mut grants,
+                )?;
                 rules.push((rule.object.id, rule.modify_index));
             }
         }
@@ -243,7 +261,7 @@ impl Logins {
                 Some((_, Some(false))) => {}
                 Some((_, None)) => return Ok(Some(Decision::Wait(Instant::MAX, None))),
                 None => {
-                    if let Some(signed) = jwt.signed(algorithm, &issuer.keys) {
+                    if let Some(signed) = jwt.signed(algorithm, &issuer.set.keys) {
                         self.tickets += 1;
                         attempt.verification = Some((issuer.version, None));
                         self.verifying.insert(Ticket(self.tickets), (request, issuer.version));
@@ -253,14 +271,22 @@ impl Logins {
                 }
             }
             if matches!(source, KeySource::Pem(_)) {
-                return Err(InvalidJwt::Signature.into());
+                return Err(self.unverified(method, source));
             }
         }
         // The issuer may have a new key.
         match (self.refresh(source, cx), self.error_of(source)) {
             (Some(wait), _) => Ok(Some(wait)),
             (None, Some(_)) => Err(Error::NoKeys(method.name.clone())),
-            (None, None) => Err(InvalidJwt::Signature.into()),
+            (None, None) => Err(self.unverified(method, source)),
+        }
+    }
+
+    /// Why the current keys of a method do not verify a JWT.
+    fn unverified(&self, method: &AuthMethod, source: &KeySource) -> Error {
+        match self.issuers.get(source).and_then(|it| it.set.why_useless()) {
+            Some(why) => Error::NoUsableKey(method.name.clone(), why),
+            None => InvalidJwt::Signature.into(),
         }
     }
 }

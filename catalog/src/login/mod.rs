@@ -7,6 +7,7 @@ mod binding;
 mod error;
 mod key_cache;
 mod leader;
+mod migration;
 mod request;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ mod tests;
 pub(crate) use error::Error;
 pub(crate) use leader::{Context, Decision, Logins};
 pub use leader::{Job, Report, Ticket};
+pub use migration::{Finding, Review};
 pub use request::{Credentials, LoginWrite};
 
 use crate::jwt::{Config, Jwt, key_set, key_set_url};
@@ -33,7 +35,8 @@ pub fn fuzz(config: &str, selector: &str, bind_name: &str, text: &str) {
         let store = crate::store::Store::default();
         let mut grants = crate::acl::Grants::default();
         let selects = binding::Selectors::default().holds(&rule, &claims);
-        let _ = (selects, binding::bind(&rule, &claims, (store.acls(), "dc1"), &mut grants));
+        let _ =
+            (selects, binding::bind(&rule, (&claims, &config), (store.acls(), "dc1"), &mut grants));
         let mut names = grants.services.iter().map(|it| &it.service_name);
         assert!(names.all(|it| crate::acl::names::is_identity_name(it)), "{grants:?}");
     }

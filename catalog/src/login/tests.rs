@@ -6,7 +6,9 @@ use uuid::Uuid;
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::error::InvalidRule;
-use super::{Context, Credentials, Decision, Error, Job, LoginWrite, Logins, Report};
+use super::{
+    Context, Credentials, Decision, Error, Finding, Job, LoginWrite, Logins, Report, Review,
+};
 use crate::acl::{AuthMethod, BindingRule, Denied, Object, Role, Token};
 use crate::entry::{AclChange, AclCommand, LoginChange};
 use crate::jwt::{FetchError, InvalidJwt, InvalidMethod, Material, key_set, key_set_url};
@@ -21,13 +23,18 @@ struct Leader {
     now: Instant,
     requests: u64,
     /// The keys that the issuer publishes; `None` while it is down.
-    published: Option<Vec<u8>>,
+    published: Option<Vec<Value>>,
     fetches: usize,
 }
 
 fn jwk(key: u8) -> Value {
     let coordinate = BASE64.encode([key; 32]);
     json!({"kty": "EC", "crv": "P-256", "kid": key.to_string(), "x": coordinate, "y": coordinate})
+}
+
+fn with(mut object: Value, field: &str, value: impl Into<Value>) -> Value {
+    object[field] = value.into();
+    object
 }
 
 fn jwt_with(header: &Value, claims: &Value, key: u8) -> String {
@@ -77,7 +84,7 @@ impl Leader {
             store,
             now: Instant::ZERO,
             requests: 0,
-            published: Some(vec![1]),
+            published: Some(vec![jwk(1)]),
             fetches: 0,
         };
         leader.write(&LoginWrite::PutMethod(method(config))).unwrap();
@@ -114,9 +121,7 @@ impl Leader {
                 }
                 Decision::Wait(_, Some(Job::Load(ticket, _))) => {
                     self.fetches += 1;
-                    let set = self.published.iter().map(
-                        |keys| json!({"keys": Value::from_iter(keys.iter().copied().map(jwk))}),
-                    );
+                    let set = self.published.iter().map(|keys| json!({"keys": keys}));
                     let keys = set.map(|it| key_set(it.to_string().as_bytes()).unwrap()).next();
                     Report::Loaded(ticket, keys.ok_or("down".to_owned()))
                 }
@@ -192,7 +197,11 @@ fn an_audience_is_checked_as_a_text_and_as_a_list_and_must_be_bound() {
         (json!(["a", "b"]), json!(["c", "b"]), Ok(())),
         (json!("a"), json!(["c"]), Err(InvalidJwt::Audience)),
         (json!("a"), json!([]), Err(InvalidJwt::Audience)),
-        (json!("a"), Value::Null, Err(InvalidJwt::Audience)),
+        (
+            Value::Null,
+            Value::Null,
+            Err(InvalidJwt::Claim("aud".into(), "a text or a list of texts")),
+        ),
         (Value::Null, json!("a"), Err(InvalidJwt::UnboundAudience)),
         (Value::Null, json!([]), Ok(())),
     ] {
@@ -201,6 +210,10 @@ fn an_audience_is_checked_as_a_text_and_as_a_list_and_must_be_bound() {
             Leader::new(&json!({"BoundAudiences": bound, "BoundIssuer": "i"})).log_in(&token);
         assert_eq!(result.map(drop), expected.map_err(Error::Jwt), "{bound} {named}");
     }
+    let result = Leader::new(&json!({"BoundAudiences": "a"})).log_in(&of_web(1));
+    assert_eq!(result, Err(InvalidJwt::Audience.into()));
+    let result = Leader::new(&json!({})).log_in(&jwt(1, &json!({"iat": START, "sub": 7})));
+    assert_eq!(result, Err(InvalidJwt::Claim("sub".into(), "a text").into()));
     let result = Leader::new(&json!({"BoundIssuer": "i"})).log_in(&of_web(1));
     assert_eq!(result, Err(InvalidJwt::Issuer("BoundIssuer").into()));
 }
@@ -212,8 +225,11 @@ fn the_header_chooses_neither_the_algorithm_nor_the_key() {
     let claims = json!({"app": "web", "iat": START});
     for (header, key, expected) in [
         (json!({"alg": "ES256"}), 1, Ok(())),
-        (json!({"alg": "none"}), 1, Err(InvalidJwt::Algorithm("none".into()))),
-        (json!({"alg": "HS256"}), 1, Err(InvalidJwt::Algorithm("HS256".into()))),
+        (json!({"alg": "none"}), 1, Err(InvalidJwt::Unsupported("none".into()))),
+        (json!({"alg": "HS256"}), 1, Err(InvalidJwt::Unsupported("HS256".into()))),
+        (json!({"alg": "ES512"}), 1, Err(InvalidJwt::Unsupported("ES512".into()))),
+        (json!({"alg": "RS512"}), 1, Err(InvalidJwt::Algorithm("RS512".into()))),
+        (json!({"alg": "ES256", "kid": 1}), 1, Err(InvalidJwt::KeyId)),
         (json!({"alg": "RS256"}), 1, Err(InvalidJwt::Signature)),
         (json!({"alg": "ES384"}), 1, Err(InvalidJwt::Signature)),
         (json!({"alg": "ES256", "jwk": jwk(2)}), 2, Err(InvalidJwt::Signature)),
@@ -227,13 +243,152 @@ fn the_header_chooses_neither_the_algorithm_nor_the_key() {
 #[test]
 fn a_new_key_works_at_once_and_a_withdrawn_one_ends_within_five_minutes() {
     let mut leader = Leader::new(&json!({}));
-    leader.published = Some(vec![2]);
+    leader.published = Some(vec![jwk(2)]);
     leader.pass(290);
     assert!(leader.log_in(&of_web(1)).is_ok() && leader.fetches == 1);
     leader.pass(10);
     assert_eq!(leader.log_in(&of_web(1)), Err(InvalidJwt::Signature.into()));
-    leader.published = Some(vec![2, 3]);
+    leader.published = Some(vec![jwk(2), jwk(3)]);
     assert!(leader.log_in(&of_web(3)).is_ok());
+}
+
+#[test]
+fn a_key_ends_also_if_its_issuer_withdraws_it_and_adds_none() {
+    let no_key = |why: &str| Error::NoUsableKey("m".into(), why.into());
+    for (left, expected) in [
+        (vec![jwk(2)], InvalidJwt::Signature.into()),
+        (vec![], no_key("the key set is empty")),
+        (vec![with(jwk(1), "use", "enc")], no_key("key \"1\" is meant for encryption")),
+    ] {
+        let mut leader = Leader::new(&json!({}));
+        leader.published = Some(vec![jwk(1), jwk(2)]);
+        assert!(leader.log_in(&of_web(2)).is_ok() && leader.log_in(&of_web(1)).is_ok());
+        leader.published = Some(left);
+        leader.pass(300);
+        assert_eq!(leader.log_in(&of_web(1)), Err(expected));
+    }
+}
+
+#[test]
+fn a_method_whose_key_set_has_no_usable_key_is_refused_with_the_reason() {
+    let short = json!({"kty": "RSA", "e": "AQAB", "n": BASE64.encode([255; 128])});
+    for (key, told) in [
+        (short, "keys[0] is an RSA key of 1024 bits"),
+        (with(jwk(1), "crv", "P-521"), "key \"1\" is of another kind"),
+        (with(jwk(1), "alg", "ECDH-ES+A128KW"), "encryption"),
+        (with(jwk(1), "x", "*"), "has no valid x"),
+        (with(jwk(1), "kid", 1), "has no valid kid"),
+    ] {
+        let (mut leader, write) =
+            (Leader::new(&json!({})), LoginWrite::PutMethod(method(&json!({}))));
+        leader.published = Some(vec![key.clone()]);
+        let error = leader.write(&write).unwrap_err().to_string();
+        assert!(error.contains(told), "{error}");
+        leader.published = Some(vec![key, jwk(2)]);
+        assert_eq!(leader.write(&write), Ok(()), "one usable key is enough");
+    }
+}
+
+#[test]
+fn a_jwt_that_names_a_key_is_not_tried_against_one_without_a_name() {
+    let mut leader = Leader::new(&json!({}));
+    leader.published = Some(vec![with(jwk(2), "kid", Value::Null)]);
+    assert_eq!(leader.log_in(&of_web(2)), Err(InvalidJwt::Signature.into()));
+    let claims = json!({"app": "web", "iat": START});
+    assert!(leader.log_in(&jwt_with(&json!({"alg": "ES256"}), &claims, 2)).is_ok());
+}
+
+#[test]
+fn only_a_method_with_discovery_defaults_to_rs256() {
+    assert!(Leader::new(&json!({"JWTSupportedAlgs": null})).log_in(&of_web(1)).is_ok());
+    let discovered =
+        json!({"JWTSupportedAlgs": null, "JWKSURL": null, "OIDCDiscoveryURL": "https://issuer"});
+    let refused = Leader::new(&discovered).log_in(&of_web(1));
+    assert_eq!(refused, Err(InvalidJwt::Algorithm("ES256".into()).into()));
+}
+
+/// The verdicts are those of Consul 1.8.7, except that a missing claim matches every pattern there.
+#[test]
+fn a_missing_or_null_list_is_empty_and_a_missing_value_satisfies_no_pattern() {
+    for (selector, expected) in [
+        ("list.groups is empty", true),
+        ("list.groups is not empty", false),
+        ("not list.groups is empty", false),
+        ("list.unmapped is not empty", false),
+        ("ops in list.groups", false),
+        ("ops not in list.groups", true),
+        ("groups in list", false),
+        ("value.app == ``", false),
+        ("value.app != web", true),
+        ("value.app matches `.*`", false),
+        ("not (value.app matches `^w` or ops in list.groups)", false),
+        ("value.app not matches `^w`", true),
+    ] {
+        let mut leader = Leader::new(&json!({}));
+        leader.write(&LoginWrite::CreateRule(rule(selector, "service", "a"))).unwrap();
+        for claims in [json!({"iat": START}), json!({"iat": START, "groups": null, "app": null})] {
+            assert_eq!(leader.log_in(&jwt(1, &claims)).is_ok(), expected, "{selector}: {claims}");
+        }
+    }
+}
+
+#[test]
+fn an_empty_text_is_no_item_of_a_list() {
+    let mut leader = Leader::new(&json!({}));
+    leader
+        .write(&LoginWrite::CreateRule(rule("list.groups is not empty", "service", "a")))
+        .unwrap();
+    for (groups, expected) in [(json!(""), false), (json!([""]), false), (json!(["", "ops"]), true)]
+    {
+        let result = leader.log_in(&jwt(1, &json!({"iat": START, "groups": groups})));
+        assert_eq!(result.is_ok(), expected, "{groups}");
+    }
+}
+
+/// The verdicts without a leeway are those of Consul 1.8.7, which ignores one.
+#[test]
+fn an_id_token_must_have_an_expiry_and_ends_then_unless_a_leeway_is_set() {
+    for (leeway, (name, time), expected) in [
+        (0, ("exp", START + 3_600), Ok(())),
+        (0, ("exp", START - 20), Err(InvalidJwt::Expired(20))),
+        (0, ("iat", START), Err(InvalidJwt::Claim("exp".into(), "a number"))),
+        (30 * SECOND, ("exp", START - 20), Ok(())),
+    ] {
+        let config = json!({"JWKSURL": null, "OIDCDiscoveryURL": "https://issuer", "ClockSkewLeeway": leeway});
+        let claims = with(json!({"app": "web", "iss": "https://issuer", "aud": "any"}), name, time);
+        let result = Leader::new(&config).log_in(&jwt(1, &claims));
+        assert_eq!(result.map(drop), expected.map_err(Error::Jwt), "{claims}");
+    }
+}
+
+#[test]
+fn a_rule_whose_claim_is_no_longer_mapped_fails_the_login() {
+    let mut leader = Leader::new(&json!({}));
+    leader.write(&LoginWrite::CreateRule(rule("", "service", "a${value.nested}"))).unwrap();
+    leader
+        .write(&LoginWrite::PutMethod(method(&json!({"ClaimMappings": {"app": "app"}}))))
+        .unwrap();
+    let error = leader.log_in(&of_web(1)).unwrap_err().to_string();
+    assert!(error.contains("${value.nested}"), "{error}");
+}
+
+#[test]
+fn a_migration_names_what_works_only_under_consul() {
+    let review = |more| Review::new(&serde_json::from_str(&method(&more).config).unwrap()).unwrap();
+    let verdicts = |listed: Value, keys: Value| {
+        let set = key_set(json!({"keys": keys}).to_string().as_bytes()).unwrap();
+        let findings = review(json!({"JWTSupportedAlgs": listed})).of_keys(&set);
+        Vec::from_iter(findings.iter().map(|it| matches!(it, Finding::Blocks(_))))
+    };
+    let unusable = with(jwk(2), "crv", "P-521");
+    assert!(verdicts(Value::Null, json!([jwk(1)])).is_empty());
+    assert_eq!(verdicts(Value::Null, json!([jwk(1), unusable])), [false]);
+    assert_eq!(verdicts(Value::Null, json!([unusable])), [true]);
+    assert_eq!(verdicts(json!("ES256"), json!([jwk(1)])), [false]);
+    assert_eq!(verdicts(json!("RS256"), json!([jwk(1)])), [true]);
+    let of_rule =
+        |name| review(json!({})).of_rule(&json!({"BindType": "service", "BindName": name}));
+    assert!(of_rule("${value.app}").is_none() && of_rule("${\"web\"}").is_some());
 }
 
 #[test]
@@ -314,6 +469,7 @@ fn invalid_methods_and_rules_are_refused_by_their_field() {
     }
     for (rule, named) in [
         (rule("app == web", "service", "a"), "Selector"),
+        (rule(" ", "service", "a"), "white space"),
         (rule("", "token", "a"), "BindType"),
         (rule("", "service", "${list.groups}"), "list.groups"),
         (rule("", "service", "${value.unmapped}"), "unmapped"),
@@ -374,7 +530,7 @@ fn a_discovery_document_must_be_the_issuers_own_and_keep_to_https() {
         Err(FetchError::OtherIssuer("https://b".into()))
     );
     assert_eq!(
-        url("https://a", "https://a", "http://a/k"),
+        url("https://a", "https://a", "http://a/k?key=secret"),
         Err(FetchError::Scheme("http://a/k".into()))
     );
     assert!(

@@ -1,6 +1,7 @@
-//! A client for HTTP and HTTPS: for checks, watches and the command line.
+//! A client for HTTP and HTTPS: for checks, watches, the keys of issuers and the command line.
 
 mod dial;
+mod proxy;
 mod request;
 
 use std::io;
@@ -19,6 +20,7 @@ pub(crate) use crate::fetched::Fetched;
 use crate::stream::Stream;
 use crate::tls::{self, TlsClient, TlsError};
 pub(crate) use dial::{DialError, connect, resolve};
+pub(crate) use proxy::Proxy;
 pub(crate) use request::redacted;
 use request::{Request, RequestError};
 
@@ -40,6 +42,8 @@ pub(crate) enum Error {
     Dial(#[from] DialError),
     #[error("dial unix {socket}: connect: {}", os_text(error))]
     Unix { socket: String, error: io::Error },
+    #[error(transparent)]
+    Proxy(#[from] proxy::ProxyError),
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error("{}", describe(.0))]
@@ -184,7 +188,7 @@ async fn send(
         .await?;
     // Queued before the connection is polled: a server may answer without waiting for it.
     let response = sender.send_request(request);
-    // Connection errors surface in the response.
-    task::spawn(connection);
+    // Connection errors surface in the response. The upgrade is that of a proxy's tunnel.
+    task::spawn(connection.with_upgrades());
     Ok(response.await?)
 }

@@ -126,6 +126,10 @@ impl Request {
         self.url.host_str().unwrap_or_default()
     }
 
+    pub(super) fn header(&self, name: &HeaderName) -> Option<&HeaderValue> {
+        self.headers.get(name)
+    }
+
     /// `host:port` to connect to.
     pub(super) fn address(&self) -> String {
         let port = self.url.port_or_known_default().unwrap_or_default();

@@ -23,7 +23,7 @@ const ORDERS: [(&str, &str); 6] = [
     ),
     (
         "uwasa_consul",
-        "clock rng stream console connections fetched process watch config tls http_client logging \
+        "clock rng stream console connections fetched process watch config tls http_client issuer logging \
          telemetry storage gossip egress rpc driver dns agent auto_encrypt backup http exec daemon cli",
     ),
     ("uwasa_sim_engine", ENGINE),

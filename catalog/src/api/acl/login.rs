@@ -115,7 +115,8 @@ impl LoginRead {
 impl From<login::Error> for Error {
     fn from(error: login::Error) -> Self {
         use login::Error::{
-            BoundName, Denied, Jwt, LargeJwt, LargeMeta, Method, NoKeys, Rate, Rule, Timeout,
+            BoundName, Denied, Jwt, LargeJwt, LargeMeta, Method, NoKeys, NoUsableKey, Rate, Rule,
+            Timeout,
         };
         let kind = match error {
             Denied(_) => Self::Forbidden,
@@ -123,7 +124,7 @@ impl From<login::Error> for Error {
             LargeJwt(_) | LargeMeta(_) => Self::TooLarge,
             Rate => Self::Busy,
             // Consul answers 500 to a JWT that it refuses.
-            Jwt(_) | BoundName(..) | NoKeys(_) | Timeout => Self::Failed,
+            Jwt(_) | BoundName(..) | NoKeys(_) | NoUsableKey(..) | Timeout => Self::Failed,
         };
         kind(error.to_string())
     }

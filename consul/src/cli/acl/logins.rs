@@ -31,6 +31,10 @@ fn fill(call: &Call, kind: Kind, object: &mut Value, fixed: &str) -> Result<(), 
         object[field] = call.text(flag).into();
     }
     if kind == Kind::BindingRule {
+        if object["BindType"].is_null() {
+            // The default of the flag, which an update that merges must not apply.
+            object["BindType"] = call.text("bind-type").into();
+        }
         if call.has("bind-vars") || object["BindType"] != "templated-policy" {
             let pairs = call.pairs("bind-vars")?;
             object["BindVars"] =

@@ -1,5 +1,6 @@
 //! `migrate check`: what of a Consul installation works here, has no effect, or blocks the move. It changes nothing.
 
+mod logins;
 mod reach;
 mod trial;
 
@@ -211,24 +212,7 @@ impl Report {
         }
         let saved = inventory.kept.iter().find(|(what, _)| **what == "ACL auth methods");
         if let Some((_, saved)) = saved {
-            self.note_unsaved_methods(call, usize::try_from(*saved).unwrap_or(usize::MAX))?;
-        }
-        Ok(())
-    }
-
-    /// Consul 1.8.7 saves only its first auth method, and its backup shows no trace of a later one without rules.
-    fn note_unsaved_methods(&mut self, call: &Call, saved: usize) -> Result<(), CliError> {
-        let methods: Vec<Value> = call.api.get("/v1/acl/auth-methods", &[]).context(QUERYING)?;
-        for method in methods.iter().skip(saved) {
-            let remedy = if method["Type"] == uwasa_catalog::jwt::TYPE {
-                "create it again after the restore"
-            } else {
-                "its type is not supported"
-            };
-            self.block(format_args!(
-                "Consul's backup lacks auth method {}: {remedy}",
-                method["Name"]
-            ));
+            self.auth_methods(call, usize::try_from(*saved).unwrap_or(usize::MAX))?;
         }
         Ok(())
     }

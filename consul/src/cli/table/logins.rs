@@ -23,8 +23,11 @@ const SELECTOR: Flag = Flag(
     Text(""),
     "The identities that it applies to, as in 'value.team == db'; else all",
 );
-const BIND_TYPE: Flag =
-    Flag("bind-type", Text(""), "What it grants: service, node, role, policy or templated-policy");
+const BIND_TYPE: Flag = Flag(
+    "bind-type",
+    Text("service"),
+    "What it grants: service, node, role, policy or templated-policy",
+);
 const BIND_NAME: Flag =
     Flag("bind-name", Text(""), "The name of that, in which ${value.NAME} stands for a claim");
 const BIND_VARS: Flag =

@@ -1,7 +1,5 @@
 //! Logins with real signatures, a real issuer and the commands.
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
@@ -9,15 +7,16 @@ use serde_json::{Value, json};
 use uwasa_testkit::wait::wait_for;
 
 use super::super::upgrade::{PREVIOUS, make_leader, old_cluster, restart};
+use super::issuer::issuer;
 use super::{NONE, ROOT, cluster, enable, ok};
 use crate::support::agent::{Agent, Response, call, program};
 
 /// Public keys as `pem` and as a key set, and for each algorithm a JWT of the service `web`.
-fn identities() -> Value {
+pub(super) fn identities() -> Value {
     serde_json::from_str(include_str!("../../../data/jwt.json")).unwrap()
 }
 
-fn method(source: &Value) -> Value {
+pub(super) fn method(source: &Value) -> Value {
     let algorithms = Value::from_iter(identities()["jwts"].as_object().unwrap().keys().cloned());
     let mut config = json!({"JWTSupportedAlgs": algorithms, "BoundAudiences": "consul.io", "ClaimMappings": {"app": "app"}});
     source.as_object().unwrap().iter().for_each(|(key, value)| config[key] = value.clone());
@@ -46,29 +45,6 @@ fn secret(login: &Response) -> String {
     ok(login)["SecretID"].as_str().unwrap().to_owned()
 }
 
-/// Serves a discovery document, its key set and a redirect, and returns its URL.
-fn issuer() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let discovery = json!({"issuer": url, "jwks_uri": format!("{url}/keys")});
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let head: String = BufReader::new(&stream)
-                .lines()
-                .map_while(Result::ok)
-                .take_while(|it| !it.is_empty())
-                .collect();
-            let (status, body) = match head.split(' ').nth(1) {
-                Some("/keys") => (200, identities().to_string()),
-                Some("/.well-known/openid-configuration") => (200, discovery.to_string()),
-                _ => (302, "a private page".to_owned()),
-            };
-            let _ = write!(stream, "HTTP/1.0 {status} x\r\nLocation: /keys\r\n\r\n{body}");
-        }
-    });
-    url
-}
-
 #[test]
 fn every_algorithm_is_verified_with_keys_from_pem_and_from_a_key_set() {
     let (cluster, url) = (cluster(1, 1, |_| {}), issuer());
@@ -92,7 +68,8 @@ fn every_algorithm_is_verified_with_keys_from_pem_and_from_a_key_set() {
     ok(&client.put("/v1/acl/auth-method", &method(&json!({"OIDCDiscoveryURL": url}))));
     assert!(log_in(client, &jwts["RS256"]).text().contains("iss differs"));
     for (source, told) in [
-        (json!({"JWKSURL": format!("{url}/moved")}), "the status is 302"),
+        (json!({"JWKSURL": format!("{url}/moved?key=private")}), "/moved: the status is 302"),
+        (json!({"JWKSURL": format!("{url}/inflated")}), "larger than"),
         (
             json!({"JWKSURL": url.replace("http", "https"), "JWKSCACert": "/etc/ca.pem"}),
             "not the name of a file",
@@ -102,6 +79,8 @@ fn every_algorithm_is_verified_with_keys_from_pem_and_from_a_key_set() {
         let text = client.put("/v1/acl/auth-method", &method(&source)).text();
         assert!(text.contains(told) && !text.contains("private"), "{text}");
     }
+    let log = cluster.agents[0].log();
+    assert!(log.contains("/moved: the status is 302") && !log.contains("private"), "{log}");
 }
 
 #[test]
@@ -173,9 +152,9 @@ fn the_commands_manage_logins_which_pass_through_a_backup_for_consul() {
         ),
         ("acl auth-method list", true, "jobs:\n   Type:         jwt\n"),
         (
-            "acl binding-rule create -method=jobs -bind-type=service -bind-name=${value.app}",
+            "acl binding-rule create -method=jobs -bind-name=${value.app}",
             true,
-            "BindName:     ${value.app}\n",
+            "BindType:     service\nBindName:     ${value.app}\n",
         ),
         ("acl binding-rule list -method=jobs", true, ":\n   AuthMethod:   jobs\n"),
         (&format!("{login}=nowhere/token"), false, "nowhere/token"),
@@ -207,7 +186,7 @@ fn the_commands_manage_logins_which_pass_through_a_backup_for_consul() {
 }
 
 #[test]
-fn auth_methods_wait_until_no_server_of_the_previous_release_is_left() {
+fn auth_methods_wait_until_no_server_without_logins_is_left() {
     let Some((mut cluster, _)) = old_cluster(PREVIOUS, enable) else { return };
     [0, 3].into_iter().for_each(|at| restart(&mut cluster, at, &program()));
     for leader in [2, 0] {

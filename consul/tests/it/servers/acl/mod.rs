@@ -2,6 +2,7 @@
 
 mod calls;
 mod commands;
+mod issuer;
 mod lifecycle;
 mod logins;
 mod newer;
