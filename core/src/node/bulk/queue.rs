@@ -124,4 +124,18 @@ mod tests {
         assert_eq!(core::iter::from_fn(|| queue.pop_datagram()).count(), 2);
         assert_eq!((queue.receiver, queue.items.len()), (Receiver::Unknown, 1));
     }
+
+    #[test]
+    fn a_message_that_was_queued_after_the_failed_attempts_is_not_given_up_with_them() {
+        for (is_alive, is_short) in [(true, false), (false, false), (false, true)] {
+            let item = |number| Item { number, payload: Bytes::new(), is_short };
+            let items = (0..4).map(item).collect();
+            let mut queue = Queue { items, tried_below: 2, failures: 3, ..Queue::default() };
+            assert_eq!(queue.give_up(is_alive), 2);
+            assert!(queue.items.iter().map(|it| it.number).eq([2, 3]));
+            // The later messages get attempts of their own, on a stream.
+            assert_eq!((queue.receiver, queue.failures), (Receiver::Unknown, 0));
+            assert_eq!(queue.pop_datagram(), None);
+        }
+    }
 }

@@ -203,17 +203,30 @@ fn a_list_wakes_for_a_change_of_a_row_that_it_stands_for() {
 }
 
 #[test]
-fn a_cached_list_of_checks_wakes_for_an_instance_to_which_only_a_node_check_applies() {
-    let mut net = Net::new();
-    let body = |port| {
-        let check = json!({"Name": "disk", "Status": "passing"});
-        json!({"Node": "h0", "Address": "192.0.2.99", "Service": {"Service": "db", "Port": port}, "Check": check})
+fn a_list_of_checks_wakes_for_a_node_check_and_for_an_instance_to_which_only_that_applies() {
+    let body = |address, port, status| {
+        let check = json!({"Name": "disk", "Status": status});
+        json!({"Node": "h0", "Address": address, "Service": {"Service": "db", "Port": port}, "Check": check})
     };
-    net.ok(PRIMARY, ROOT, "catalog/register", &body(1));
-    let id = watch(&mut net, CLIENT, ROOT, "health/state/any?cached");
-    net.ok(PRIMARY, ROOT, "catalog/register", &body(2));
-    net.pass(2);
-    assert!(net.done.contains_key(&(CLIENT, id)));
+    for changed in [
+        body("192.0.2.99", 2, "passing"),
+        body("192.0.2.98", 1, "passing"),
+        body("192.0.2.99", 1, "critical"),
+    ] {
+        let mut net = Net::new();
+        net.ok(PRIMARY, ROOT, "catalog/register", &body("192.0.2.99", 1, "passing"));
+        let mut waiting = Vec::new();
+        for path in ["health/state/any?", "health/node/h0?", "health/node/H0?"] {
+            // A server judges the change itself, and a client's cache gets an extract.
+            for (n, mode) in [(PRIMARY, ""), (PRIMARY, "stale"), (CLIENT, ""), (CLIENT, "cached")] {
+                waiting.push((path, mode, (n, watch(&mut net, n, ROOT, &format!("{path}{mode}")))));
+            }
+        }
+        net.ok(PRIMARY, ROOT, "catalog/register", &changed);
+        net.pass(2);
+        waiting.retain(|(.., request)| !net.done.contains_key(request));
+        assert!(waiting.is_empty(), "{changed} does not wake {waiting:?}");
+    }
 }
 
 #[test]
