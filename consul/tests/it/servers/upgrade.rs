@@ -115,6 +115,8 @@ fn a_rolling_upgrade_may_skip_a_release() {
 
 fn upgrade_under_writes(release: &str) {
     let Some((mut cluster, _)) = old_cluster(release, |_| {}) else { return };
+    // 0.1.6 has today's protocol level.
+    let has_same_level = ask(&cluster.agents[0], "/v1/agent/version").text().contains("0.1.6");
     let (is_over, acknowledged) = (&AtomicBool::new(false), &Mutex::default());
     let ips: Vec<Ipv4Addr> = cluster.agents.iter().map(|agent| agent.ip).collect();
     scope(|scope| {
@@ -129,7 +131,7 @@ fn upgrade_under_writes(release: &str) {
                 make_leader(&cluster, *leader);
                 all_serve(&cluster, &format!("{at}-{leader}"));
                 if *leader == at {
-                    check_states(&cluster.agents[at], at + 1);
+                    check_states(&cluster.agents[at], if has_same_level { 3 } else { at + 1 });
                 }
             }
         }
@@ -206,6 +208,11 @@ fn three_servers_of_release_b87b5c2_open_with_their_acls() {
 #[test]
 fn three_servers_of_release_0276b56_open_with_their_acls() {
     open_three_servers("release-0276b56");
+}
+
+#[test]
+fn three_servers_of_release_ea5fd5c_open_with_their_acls() {
+    open_three_servers("release-ea5fd5c");
 }
 
 fn open_three_servers(fixture: &str) {

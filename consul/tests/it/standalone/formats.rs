@@ -205,18 +205,20 @@ fn format_8_opens_completely() {
 
 #[test]
 fn format_9_opens_completely() {
-    assert_opens_with_acls("format-9", |agent| {
-        assert_eq!(agent.get("/v1/acl/auth-methods").as_array().map(Vec::len), Some(2));
-        assert_eq!(agent.get("/v1/acl/binding-rules").as_array().map(Vec::len), Some(4));
-        for name in ["in-snapshot", "in-wal"] {
-            let method = agent.get(&format!("/v1/acl/auth-method/{name}"));
-            assert_eq!(method["Config"]["BoundAudiences"], "consul.io");
-            let tokens = agent.get(&format!("/v1/acl/tokens?authmethod={name}"));
-            assert_eq!(tokens.as_array().map(Vec::len), Some(1), "the other has logged out");
-            assert_eq!(tokens[0]["ServiceIdentities"][0]["ServiceName"], "web");
-            assert_eq!(tokens[0]["TemplatedPolicies"][0]["TemplateName"], "builtin/node");
-        }
-    });
+    assert_opens_with_acls("format-9", assert_logins_of_format_9);
+}
+
+fn assert_logins_of_format_9(agent: &Agent) {
+    assert_eq!(agent.get("/v1/acl/auth-methods").as_array().map(Vec::len), Some(2));
+    assert_eq!(agent.get("/v1/acl/binding-rules").as_array().map(Vec::len), Some(4));
+    for name in ["in-snapshot", "in-wal"] {
+        let method = agent.get(&format!("/v1/acl/auth-method/{name}"));
+        assert_eq!(method["Config"]["BoundAudiences"], "consul.io");
+        let tokens = agent.get(&format!("/v1/acl/tokens?authmethod={name}"));
+        assert_eq!(tokens.as_array().map(Vec::len), Some(1), "the other has logged out");
+        assert_eq!(tokens[0]["ServiceIdentities"][0]["ServiceName"], "web");
+        assert_eq!(tokens[0]["TemplatedPolicies"][0]["TemplateName"], "builtin/node");
+    }
 }
 
 #[test]
@@ -234,6 +236,14 @@ fn release_0276b56_opens_completely() {
         assert_eq!(role["TemplatedPolicies"][0]["TemplateVariables"]["Name"], "in-wal");
         let roots = agent.get("/v1/connect/ca/roots");
         assert_eq!(roots["ActiveRootID"], "4e6938a7-dd84-4c6d-a1cd-544b90d3e7ff");
+    });
+}
+
+#[test]
+fn release_ea5fd5c_opens_completely() {
+    assert_opens_with_acls("release-ea5fd5c", |agent| {
+        assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "ea5fd5c");
+        assert_logins_of_format_9(agent);
     });
 }
 
