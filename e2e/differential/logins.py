@@ -155,7 +155,7 @@ class Tables:
             for number, value in enumerate(values):
                 label = f"form {number}" if name == "n" else shown(value)
                 sets[f"a key with {name} {label}"] = {"keys": [present(own | {name: value})]}
-        others = {kind: key.jwk | {"kid": "x"} for kind, key in self.keys.items()}
+        others: dict[str, Json] = {kind: key.jwk | {"kid": "x"} for kind, key in self.keys.items()}
         others |= {"the same kid": others["other-rsa"] | {"kid": "k"}, "an unknown kind": {"kty": "x"}, "null": None}
         sets |= {f"a key beside {name}": {"keys": [other, own]} for name, other in others.items()}
         sets["a redirect"] = self.publish({"keys": [own]})

@@ -286,8 +286,7 @@ async fn respond(
     caller: Caller,
     holds: &Holds,
 ) -> Outcome {
-    let (method, target, text) =
-        (head.method.as_str(), head.target, |name: &str| head.header(name));
+    let (method, target, text) = (head.method.as_str(), head.target, |it: &str| head.header(it));
     let compress = text("accept-encoding").is_some_and(headers::accepts_gzip);
     // Before the body: a refused request costs no memory.
     if let Some(refusal) = access::refusal(agent, caller, (method, target), text)
