@@ -52,7 +52,8 @@ DIFFERENT_LOGINS: dict[str, str] = {
 NAMED_REFUSALS: dict[str, str] = {
     r"^refuses (short-rsa|P-521) by |^refuses PEM beside (short-rsa|P-521);": "the key is too short, or on P-521",
     r"^refuses .* by (JWKSURL|JWTValidationPubKeys), JWTSupportedAlgs \[\"": "1.8.7 ignores JWTSupportedAlgs",
-    r'^refuses key set: a key with (alg "RSA-OAEP"|use "enc");': "a key for encryption verifies nothing",
+    r'^refuses key set: a key with (alg "(RS512|RSA-OAEP|RSA256)"|use "(enc|signature)");': "1.8.7 ignores alg and use",
+    r"^refuses OIDCDiscoveryURL without bounds; aud ": "1.8.7 accepts the ID tokens of every application",
     r"^refuses key set: a redirect;": "redirects are not followed",
     r"^refuses (ClockSkewLeeway true|BoundAudiences \{\});": "a setting must have its type",
 }

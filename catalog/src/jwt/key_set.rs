@@ -55,9 +55,9 @@ fn read_jwk(key: &Value) -> Result<Key, Unusable> {
         let bytes = BASE64_URL_SAFE_NO_PAD.decode(text(name)?.trim_end_matches('='));
         bytes.ok().filter(|it| !it.is_empty()).ok_or(Unusable::Malformed(name))
     };
-    let algorithm = text("alg")?;
+    let (purpose, algorithm) = (text("use")?, text("alg")?);
     // A service that decrypts with a key can be tricked into signing with it.
-    if text("use")? == "enc"
+    if purpose == "enc"
         || ["RSA-OAEP", "RSA1_5", "ECDH-ES"].iter().any(|it| algorithm.starts_with(it))
     {
         return Err(Unusable::Encryption);
@@ -68,7 +68,15 @@ fn read_jwk(key: &Value) -> Result<Key, Unusable> {
         ("OKP", "Ed25519") => Material::Ed25519(number("x")?),
         _ => return Err(Unusable::Kind),
     };
-    Ok(Key::new(material)?.published(text("kid")?, Algorithm::named(algorithm)))
+    let key = Key::new(material)?;
+    if !["", "sig"].contains(&purpose) {
+        return Err(Unusable::Purpose("use", shown(purpose)));
+    }
+    let named = Algorithm::named(algorithm).filter(|it| key.is_of_kind(*it));
+    if named.is_none() && !algorithm.is_empty() {
+        return Err(Unusable::Purpose("alg", shown(algorithm)));
+    }
+    Ok(key.published(text("kid")?, named))
 }
 
 /// Why an issuer's document is of no use.

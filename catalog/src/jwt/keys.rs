@@ -78,6 +78,9 @@ pub enum Unusable {
     /// Its `use` or its `alg` says so.
     #[error("is meant for encryption")]
     Encryption,
+    /// Its `use` or its `alg`, which has this value, names something that is not done with it here.
+    #[error("has the {0} {1:?}, and so is not meant for a signature that it can verify")]
+    Purpose(&'static str, String),
     /// This part of it is missing or invalid.
     #[error("has no valid {0}")]
     Malformed(&'static str),
@@ -88,7 +91,7 @@ pub enum Unusable {
 pub struct Key {
     /// The `kid` of a key from a key set, which may be empty. A key from PEM has none, and is tried for every JWT.
     id: Option<String>,
-    /// The algorithm that its issuer names for it. As in Consul, it also verifies the others of its kind.
+    /// The only algorithm for which its issuer allows it (RFC 8725, 3.1). Consul ignores that.
     algorithm: Option<Algorithm>,
     material: Arc<Material>,
 }
@@ -124,7 +127,7 @@ impl Key {
         Self { id: Some(id.to_owned()), algorithm, ..self }
     }
 
-    fn is_of_kind(&self, algorithm: Algorithm) -> bool {
+    pub(super) fn is_of_kind(&self, algorithm: Algorithm) -> bool {
         match (&*self.material, algorithm) {
             (Material::Ec(point), Algorithm::Es256) => point.len() == P256_BYTES,
             (Material::Ec(point), Algorithm::Es384) => point.len() == P384_BYTES,
@@ -134,17 +137,22 @@ impl Key {
         }
     }
 
-    /// Whether its issuer can be expected to sign with one of these algorithms.
-    pub(crate) fn is_meant_for(&self, algorithms: &[Algorithm]) -> bool {
-        algorithms
-            .iter()
-            .any(|it| self.is_of_kind(*it) && self.algorithm.is_none_or(|own| own == *it))
+    /// Whether it verifies signatures of this algorithm.
+    pub(crate) fn is_meant_for(&self, algorithm: Algorithm) -> bool {
+        self.is_of_kind(algorithm) && self.algorithm.is_none_or(|own| own == algorithm)
+    }
+
+    /// Whether only its `alg` keeps it from verifying one of these algorithms. `None` stands for all of them.
+    pub(crate) fn is_narrower_than(&self, algorithms: Option<&[Algorithm]>) -> bool {
+        // Only RSA has several algorithms, and an `alg` excludes at least one of any two.
+        let algorithms = algorithms.unwrap_or(&[Algorithm::Rs256, Algorithm::Ps256]);
+        algorithms.iter().any(|it| self.is_of_kind(*it) && !self.is_meant_for(*it))
     }
 
     /// Its numbers, if it may have signed a JWT with this `alg` and `kid`.
     pub(super) fn fitting(&self, algorithm: Algorithm, id: Option<&str>) -> Option<Arc<Material>> {
         let has_id = self.id.as_deref().zip(id).is_none_or(|(own, wanted)| own == wanted);
-        (has_id && self.is_of_kind(algorithm)).then(|| Arc::clone(&self.material))
+        (has_id && self.is_meant_for(algorithm)).then(|| Arc::clone(&self.material))
     }
 }
 

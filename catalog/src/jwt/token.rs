@@ -88,7 +88,7 @@ impl<'a> Jwt<'a> {
         if let Some(name) = texts.iter().find(|it| !is_optional_text(&claims[it])) {
             return Err(InvalidJwt::Claim((*name).to_owned(), "a text"));
         }
-        check_audience(claims.get("aud"), config)?;
+        check_audience(claims.get("aud"), &config.audiences)?;
         if !config.issuer.is_empty() && claims["iss"] != *config.issuer {
             return Err(InvalidJwt::Issuer("BoundIssuer"));
         }
@@ -139,8 +139,7 @@ fn check_times_of_id_token(claims: &Value, config: &Config, now: i64) -> Result<
     }
 }
 
-fn check_audience(claim: Option<&Value>, config: &Config) -> Result<(), InvalidJwt> {
-    let bound = &config.audiences;
+fn check_audience(claim: Option<&Value>, bound: &[String]) -> Result<(), InvalidJwt> {
     let named = match claim {
         None => &[],
         Some(Value::Array(all)) => all.as_slice(),
@@ -149,12 +148,8 @@ fn check_audience(claim: Option<&Value>, config: &Config) -> Result<(), InvalidJ
     if !named.iter().all(Value::is_string) {
         Err(InvalidJwt::Claim("aud".to_owned(), "a text or a list of texts"))
     } else if bound.is_empty() {
-        // Every ID token has an audience, so Consul accepts any.
-        if named.is_empty() || config.is_openid() {
-            Ok(())
-        } else {
-            Err(InvalidJwt::UnboundAudience)
-        }
+        // With OIDCDiscoveryURL, Consul accepts any audience, so every application of that issuer could log in as its users.
+        if named.is_empty() { Ok(()) } else { Err(InvalidJwt::UnboundAudience) }
     } else if named.iter().any(|it| bound.iter().any(|wanted| it == wanted)) {
         Ok(())
     } else {

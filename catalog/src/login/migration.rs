@@ -32,6 +32,21 @@ impl Review {
         &self.0.source
     }
 
+    /// Judges the settings whose effect does not depend on the keys.
+    #[must_use]
+    pub fn of_settings(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        if self.0.is_openid() && self.0.audiences.is_empty() {
+            let why = "without BoundAudiences every JWT with an audience is refused here, while Consul 1.8.7 accepts any audience with OIDCDiscoveryURL: set BoundAudiences";
+            findings.push(Finding::Blocks(why.to_owned()));
+        }
+        if self.0.is_openid() && self.0.has_leeways {
+            let why = "its leeways take effect here, while Consul 1.8.7 ignores them with OIDCDiscoveryURL: remove them";
+            findings.push(Finding::Warns(why.to_owned()));
+        }
+        findings
+    }
+
     /// Judges the keys that were loaded from [`Self::source`].
     #[must_use]
     pub fn of_keys(&self, set: &KeySet) -> Vec<Finding> {
@@ -42,14 +57,14 @@ impl Review {
         if let Some(why) = set.why_unusable() {
             findings.push(Finding::Warns(format!("some of its keys verify nothing here: {why}")));
         }
-        if self.0.is_openid() && self.0.has_leeways {
-            let why = "its leeways take effect here, while Consul 1.8.7 ignores them with OIDCDiscoveryURL: remove them";
+        if set.keys.iter().any(|key| key.is_narrower_than(self.0.algorithms.as_deref())) {
+            let why = "a key verifies only the algorithm in its alg here, while Consul 1.8.7 ignores that: check that the issuer signs with that algorithm";
             findings.push(Finding::Warns(why.to_owned()));
         }
         // With OIDCDiscoveryURL, Consul applies the list too.
         if let Some(listed) = self.0.algorithms.as_ref().filter(|_| !self.0.is_openid()) {
             let ignored = "JWTSupportedAlgs takes effect here, while Consul 1.8.7 ignores it without OIDCDiscoveryURL";
-            findings.push(if set.keys.iter().any(|key| key.is_meant_for(listed)) {
+            findings.push(if set.keys.iter().any(|key| listed.iter().any(|it| key.is_meant_for(*it))) {
                 Finding::Warns(format!("{ignored}: check that it lists every algorithm of the issuer"))
             } else {
                 Finding::Blocks(format!("{ignored}, and no key is meant for a listed algorithm: correct the list, or remove it"))

@@ -11,7 +11,9 @@ use super::{
 };
 use crate::acl::{AuthMethod, BindingRule, Denied, Object, Role, Token};
 use crate::entry::{AclChange, AclCommand, LoginChange};
-use crate::jwt::{FetchError, InvalidJwt, InvalidMethod, Material, key_set, key_set_url};
+use crate::jwt::{
+    Algorithm, FetchError, InvalidJwt, InvalidMethod, Jwt, Material, key_set, key_set_url,
+};
 use crate::store::{Applied, Snapshot, Store};
 
 /// The time since 1970 at the start, in seconds.
@@ -63,6 +65,10 @@ fn method(more: &Value) -> AuthMethod {
         config: config.to_string(),
         ..AuthMethod::default()
     }
+}
+
+fn review(more: &Value) -> Review {
+    Review::new(&serde_json::from_str(&method(more).config).unwrap()).unwrap()
 }
 
 fn rule(selector: &str, bind_type: &str, name: &str) -> BindingRule {
@@ -276,6 +282,9 @@ fn a_method_whose_key_set_has_no_usable_key_is_refused_with_the_reason() {
         (short, "keys[0] is an RSA key of 1024 bits"),
         (with(jwk(1), "crv", "P-521"), "key \"1\" is of another kind"),
         (with(jwk(1), "alg", "ECDH-ES+A128KW"), "encryption"),
+        (with(jwk(1), "alg", "ES384"), "has the alg \"ES384\""),
+        (with(jwk(1), "alg", "HS256"), "has the alg \"HS256\""),
+        (with(jwk(1), "use", "tls"), "has the use \"tls\""),
         (with(jwk(1), "x", "*"), "has no valid x"),
         (with(jwk(1), "kid", 1), "has no valid kid"),
     ] {
@@ -354,10 +363,44 @@ fn an_id_token_must_have_an_expiry_and_ends_then_unless_a_leeway_is_set() {
         (0, ("iat", START), Err(InvalidJwt::Claim("exp".into(), "a number"))),
         (30 * SECOND, ("exp", START - 20), Ok(())),
     ] {
-        let config = json!({"JWKSURL": null, "OIDCDiscoveryURL": "https://issuer", "ClockSkewLeeway": leeway});
+        let config = json!({"JWKSURL": null, "OIDCDiscoveryURL": "https://issuer", "BoundAudiences": "any", "ClockSkewLeeway": leeway});
         let claims = with(json!({"app": "web", "iss": "https://issuer", "aud": "any"}), name, time);
         let result = Leader::new(&config).log_in(&jwt(1, &claims));
         assert_eq!(result.map(drop), expected.map_err(Error::Jwt), "{claims}");
+    }
+}
+
+#[test]
+fn discovery_without_bound_audiences_refuses_the_id_tokens_of_other_applications() {
+    let config = json!({"JWKSURL": null, "OIDCDiscoveryURL": "https://issuer"});
+    let claims = json!({"app": "web", "iss": "https://issuer", "aud": "shop", "exp": START + 60});
+    let refused = Leader::new(&config).log_in(&jwt(1, &claims));
+    assert_eq!(refused, Err(InvalidJwt::UnboundAudience.into()));
+    let findings = review(&config).of_settings();
+    assert!(matches!(&findings[..], [Finding::Blocks(why)] if why.contains("BoundAudiences")));
+    assert_eq!(review(&with(config, "BoundAudiences", "shop")).of_settings(), []);
+    assert_eq!(review(&json!({})).of_settings(), []);
+}
+
+#[test]
+fn a_key_verifies_only_the_algorithm_that_it_names_and_a_migration_says_so() {
+    let rsa = json!({"kty": "RSA", "e": "AQAB", "n": BASE64.encode([255; 256])});
+    let text = jwt_with(&json!({"alg": "RS256"}), &json!({}), 1);
+    let discovered = json!({"JWKSURL": null, "OIDCDiscoveryURL": "https://issuer"});
+    for (own, config, is_tried, is_named) in [
+        ("", json!({}), true, false),
+        ("RS256", json!({}), true, true),
+        ("PS256", json!({}), false, true),
+        // Consul too accepts only RS256 here.
+        ("RS256", discovered.clone(), true, false),
+        ("RS512", discovered, false, true),
+    ] {
+        let keys = json!({"keys": [with(rsa.clone(), "alg", own)]});
+        let set = key_set(keys.to_string().as_bytes()).unwrap();
+        let signed = Jwt::parse(&text).unwrap().signed(Algorithm::Rs256, &set.keys);
+        assert_eq!(signed.is_some(), is_tried, "{own}");
+        let findings = review(&with(config, "JWTSupportedAlgs", Value::Null)).of_keys(&set);
+        assert_eq!(!findings.is_empty(), is_named, "{own}: {findings:?}");
     }
 }
 
@@ -374,10 +417,9 @@ fn a_rule_whose_claim_is_no_longer_mapped_fails_the_login() {
 
 #[test]
 fn a_migration_names_what_works_only_under_consul() {
-    let review = |more| Review::new(&serde_json::from_str(&method(&more).config).unwrap()).unwrap();
     let verdicts = |listed: Value, keys: Value| {
         let set = key_set(json!({"keys": keys}).to_string().as_bytes()).unwrap();
-        let findings = review(json!({"JWTSupportedAlgs": listed})).of_keys(&set);
+        let findings = review(&json!({"JWTSupportedAlgs": listed})).of_keys(&set);
         Vec::from_iter(findings.iter().map(|it| matches!(it, Finding::Blocks(_))))
     };
     let unusable = with(jwk(2), "crv", "P-521");
@@ -387,7 +429,7 @@ fn a_migration_names_what_works_only_under_consul() {
     assert_eq!(verdicts(json!("ES256"), json!([jwk(1)])), [false]);
     assert_eq!(verdicts(json!("RS256"), json!([jwk(1)])), [true]);
     let of_rule =
-        |name| review(json!({})).of_rule(&json!({"BindType": "service", "BindName": name}));
+        |name| review(&json!({})).of_rule(&json!({"BindType": "service", "BindName": name}));
     assert!(of_rule("${value.app}").is_none() && of_rule("${\"web\"}").is_some());
 }
 

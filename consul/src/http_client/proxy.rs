@@ -18,7 +18,9 @@ use crate::tls::TlsClient;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProxyError {
     // The value may hold a password, so it is not quoted.
-    #[error("{0} must be a URL such as http://proxy.example:3128, with http:// or https://")]
+    #[error(
+        "{0} must be a URL such as http://proxy.example:3128, with http:// or https:// and without a path; percent-encode /, ? and # in a password"
+    )]
     Invalid(&'static str),
     #[error("the proxy answers CONNECT with the status {0}")]
     Refused(StatusCode),
@@ -107,7 +109,9 @@ impl Proxy {
             return Ok(None);
         }
         let value = if value.contains("://") { value } else { format!("http://{value}") };
-        let place = Request::new("GET", &value, &[]).ok().filter(|it| it.socket.is_none());
+        // A path is a typing error. In `http://user:12/ab@proxy`, the host and the port would be the credentials.
+        let is_bare = |it: &Request| it.socket.is_none() && &it.url[Position::BeforePath..] == "/";
+        let place = Request::new("GET", &value, &[]).ok().filter(is_bare);
         Ok(Some(Self { variable, place: place.ok_or(ProxyError::Invalid(variable))? }))
     }
 
@@ -207,7 +211,24 @@ mod tests {
         let named = "the proxy p:443 of https_proxy".to_owned();
         assert_eq!(proxy("https://a/", &variables), Ok(Some(named)));
         assert_eq!(proxy("http://a/", &variables), Ok(None));
-        for value in ["socks5://u:secret@p", "http://u:secret@p:port", "unix:///secret:/"] {
+        for value in ["p:1", "http://p:1/", " http://u:a%2Fb@p:1\n"] {
+            let named = "the proxy p:1 of HTTP_PROXY".to_owned();
+            assert_eq!(proxy("http://a/", &[("HTTP_PROXY", value)]), Ok(Some(named)));
+        }
+    }
+
+    #[test]
+    fn a_mistyped_proxy_is_an_error_and_no_part_of_it_is_taken_for_the_host() {
+        for value in [
+            "socks5://u:secret@p",
+            "http://u:secret@p:port",
+            "unix:///secret:/",
+            "http://secret:12/ab@p:1",
+            "http://secret:12#ab@p:1",
+            "http://secret:?ab@p:1",
+            "http:/p:1",
+            "http//p:1",
+        ] {
             let error = proxy("http://a/", &[("HTTP_PROXY", value)]).expect_err(value);
             assert!(
                 error.starts_with("HTTP_PROXY must be") && !error.contains("secret"),

@@ -18,12 +18,13 @@ fn review(call: &Call, name: &str) -> Result<Vec<Finding>, CliError> {
         Ok(review) => review,
         Err(why) => return Ok(vec![Finding::Blocks(why)]),
     };
-    let mut findings = match call.api.runtime.block_on(issuer::load(review.source())) {
+    let mut findings = review.of_settings();
+    findings.extend(match call.api.runtime.block_on(issuer::load(review.source())) {
         Ok(keys) => review.of_keys(&keys),
         Err(why) => vec![Finding::Blocks(format!(
             "its keys cannot be loaded from this host: {why}. If only the servers reach the issuer, run this check on one, with its proxy variables"
         ))],
-    };
+    });
     let rules: Vec<Value> =
         call.api.get("/v1/acl/binding-rules", &[("authmethod", name)]).context(QUERYING)?;
     findings.extend(rules.iter().filter_map(|rule| review.of_rule(rule)));

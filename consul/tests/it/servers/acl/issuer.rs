@@ -60,8 +60,11 @@ pub(super) fn issuer() -> String {
     listen(|mut stream, url| answer(&read_head(&mut stream), url, &mut stream))
 }
 
+trait Duplex: Read + Write {}
+impl<T: Read + Write> Duplex for T {}
+
 /// A proxy that plays `issuer.test` itself, with the certificate in `dir`. Returns its URL, and the heads that it has read.
-fn proxy(dir: &Path) -> (String, mpsc::Receiver<String>) {
+fn proxy(dir: &Path, scheme: &'static str) -> (String, mpsc::Receiver<String>) {
     let certificate = CertificateDer::from_pem_file(dir.join("cert.pem")).unwrap();
     let key = PrivateKeyDer::from_pem_file(dir.join("key.pem")).unwrap();
     #[expect(deprecated, reason = "the other provider needs a C library")]
@@ -70,7 +73,12 @@ fn proxy(dir: &Path) -> (String, mpsc::Receiver<String>) {
     let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let config = Arc::new(config.with_single_cert(vec![certificate], key).unwrap());
     let (sender, heads) = mpsc::channel();
-    let url = listen(move |mut stream, _| {
+    let url = listen(move |stream, _| {
+        let accept = || ServerConnection::new(Arc::clone(&config)).unwrap();
+        let mut stream: Box<dyn Duplex> = match scheme {
+            "https" => Box::new(StreamOwned::new(accept(), stream)),
+            _ => Box::new(stream),
+        };
         let head = read_head(&mut stream);
         let _ = sender.send(head.clone());
         if head.starts_with("GET http://issuer.test/") {
@@ -80,22 +88,30 @@ fn proxy(dir: &Path) -> (String, mpsc::Receiver<String>) {
             return stream.write_all(b"HTTP/1.1 403 No\r\nContent-Length: 0\r\n\r\n");
         }
         stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n")?;
-        let mut tunnel =
-            StreamOwned::new(ServerConnection::new(Arc::clone(&config)).unwrap(), stream);
+        let mut tunnel = StreamOwned::new(accept(), stream);
         let head = read_head(&mut tunnel);
         assert!(!head.contains("Proxy-Authorization"), "the issuer must not learn it");
         answer(&head, "https://issuer.test", &mut tunnel)
     });
-    (url, heads)
+    (url.replace("http://127.0.0.1", &format!("{scheme}://localhost")), heads)
 }
 
 #[test]
 fn keys_are_fetched_through_the_proxy_of_the_environment_unless_they_are_on_loopback() {
+    fetch_through_a_proxy("http");
+}
+
+#[test]
+fn the_proxy_itself_may_use_https() {
+    fetch_through_a_proxy("https");
+}
+
+fn fetch_through_a_proxy(scheme: &'static str) {
     let mut agent = Agent::new(&json!({"server": true}), true);
     enable(&mut agent);
-    Authority::new("theirs").issue(agent.dir.path(), &["issuer.test"], 2100);
+    Authority::new("theirs").issue(agent.dir.path(), &["issuer.test", "localhost"], 2100);
     let ca = std::fs::read_to_string(agent.dir.path().join("ca.pem")).unwrap();
-    let (url, heads) = proxy(agent.dir.path());
+    let (url, heads) = proxy(agent.dir.path(), scheme);
     let with_password = url.replace("//", "//user:secret@");
     let variables = ["HTTPS_PROXY", "HTTP_PROXY"].map(|name| format!("{name}={with_password}"));
     agent.prefix =
@@ -107,7 +123,7 @@ fn keys_are_fetched_through_the_proxy_of_the_environment_unless_they_are_on_loop
     assert_eq!(heads.try_iter().count(), 0);
 
     ok(&put(json!({"OIDCDiscoveryURL": "https://issuer.test", "OIDCDiscoveryCACert": ca})));
-    ok(&put(json!({"JWKSURL": "http://issuer.test/keys"})));
+    ok(&put(json!({"JWKSURL": "http://issuer.test/keys", "JWKSCACert": ca})));
     let seen: Vec<_> = heads.try_iter().collect();
     let is_authorized =
         |head: &String| head.contains("\nProxy-Authorization: Basic dXNlcjpzZWNyZXQ=\n");
@@ -117,7 +133,7 @@ fn keys_are_fetched_through_the_proxy_of_the_environment_unless_they_are_on_loop
         "{seen:?}"
     );
 
-    let named = format!("the proxy {} of HTTPS_PROXY", url.trim_start_matches("http://"));
+    let named = format!("the proxy {} of HTTPS_PROXY", url.split_once("//").unwrap().1);
     for (host, told) in
         [("forbidden.test", "CONNECT with the status 403"), ("other.test", "certificate")]
     {
