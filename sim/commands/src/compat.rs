@@ -32,7 +32,7 @@ impl Store {
     pub fn finish(self, lines: &Lines) -> Result<Finished, SweepError> {
         let mut rows = Vec::new();
         let lines = lines.iter().map(|(unit, line)| Ok((*unit, line.clone())));
-        let table =
+        let Completed { table, .. } =
             self.complete(lines, &Drawing::default(), |Line { unit, point, seed, run }| {
                 rows.push(Row { unit, point, seed, figures: Figures::from_row(run.root) });
             })?;

@@ -65,6 +65,15 @@ impl Plot {
         ])
     }
 
+    /// The drawing alone, for a page that has the title as text. `heat` takes the place of the lines if it has cells.
+    ///
+    /// # Errors
+    /// If it cannot be drawn.
+    pub fn untitled_svg(&self, heat: &Heat, pixels: (u32, u32)) -> Result<String, ReportError> {
+        let chart = Chart { title: String::new(), heat: heat.clone(), ..self.chart() };
+        Ok(canvas::svg(&chart, &self.title, pixels)?)
+    }
+
     fn chart(&self) -> Chart {
         let curve = |line: &Line| Curve {
             label: line.label.clone(),

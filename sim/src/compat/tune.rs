@@ -15,9 +15,9 @@ pub fn tune(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Tuned, TuneEr
 }
 
 pub fn write(ask: &Ask, tuned: &Tuned, out: &Path) -> Result<Vec<PathBuf>, WriteError> {
-    write_with(ask, tuned, &[], &[], out)
+    write_with(ask, tuned, &[], &[], &[], out)
 }
 
 pub fn write_all(ask: &Ask, found: &Searched, out: &Path) -> Result<Vec<PathBuf>, WriteError> {
-    write_with(ask, &found.tuned, &found.whole_again_s, &[], out)
+    write_with(ask, &found.tuned, &found.whole_again_s, &[], &[], out)
 }

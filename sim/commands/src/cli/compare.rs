@@ -1,25 +1,28 @@
 //! `sim compare`: two scenarios over the same seeds.
 
+mod rows;
+
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde::Serialize;
+use serde_json::{Value, json};
 use uwasa_core::collections::CollectTree as _;
-use uwasa_sim_base::counted;
-use uwasa_sim_engine::results::metric_table::{RECOVERY, Unit};
-use uwasa_sim_engine::results::outcome::figure;
+use uwasa_sim_base::folder;
 use uwasa_sim_engine::run::Run;
+use uwasa_sim_report::ReportError;
 use uwasa_sim_scenario::Spec;
 use uwasa_sim_scenario::config_files::Configured;
 
 use super::config_flags::{ConfigFlags, announce};
 use super::run::Seeds;
 use super::simulate::Batch;
-use super::{Console, Exit, interrupt};
+use super::{Console, Exit, findings, interrupt};
 use crate::program::Program;
-use crate::study::compare::{Comparison, PAIRS_WANTED};
-use crate::study::sweep::{Collector, RunRow};
+use crate::study::compare::{self, Compared, Comparison};
+use crate::study::sweep::page::PAGE;
+use crate::study::sweep::{Goal, RunRow};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -28,8 +31,9 @@ Examples:
   sim compare before.toml after.toml --seeds 40 --json
       two files, as JSON
 
-Every seed runs on both sides. For the per-seed differences, B minus A, sim prints the mean with a 95 % confidence interval
-(bootstrap), the number of seeds in which B is lower and higher, and the p-value of a sign test.
+Every seed runs on both sides. sim says on which side the expectations hold, and which figures differ most. For the per-seed
+differences, B minus A, it prints the mean with a 95 % confidence interval (bootstrap), the number of seeds in which B is lower
+or higher, and the p-value of a sign test. report.html has the charts.
 
 Exit codes:
   0  compared
@@ -73,9 +77,18 @@ pub(super) struct CompareArgs {
     /// Print only the comparison, as JSON
     #[arg(long)]
     json: bool,
+    /// Directory for report.html; defaults to reports/compare-NAME, with the name of scenario A
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Do not write a report
+    #[arg(long, conflicts_with = "out")]
+    no_report: bool,
     /// Do not show progress
     #[arg(long)]
     quiet: bool,
+    /// On a terminal, show all figures and not only the largest differences. Piped output always has them
+    #[arg(long)]
+    verbose: bool,
 }
 
 /// The comparison as `--json` prints it.
@@ -87,6 +100,7 @@ struct Document<'a> {
     seeds: &'a [u64],
     #[serde(flatten)]
     comparison: &'a Comparison,
+    expectations: Vec<Value>,
 }
 
 #[derive(Serialize)]
@@ -123,56 +137,71 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
     let Some([a, b]) = load_sides(args, files, &sets, program, console) else { return Exit::Input };
     let (sets, a, b) = ([a.sets, b.sets], a.spec, b.spec);
     let seeds = args.seeds.as_ref().map_or_else(|| a.root().seeds.clone(), |seeds| seeds.0.clone());
-    let (seeds, comparison) = match both_sides(args, [&a, &b], seeds, program, console) {
+    if let Some(Err(error)) = args.out.as_deref().map(folder::check) {
+        console.error(error.to_string());
+        return Exit::Failed;
+    }
+    let names = [0, 1].map(|side| {
+        let sets = String::from_iter(sets[side].iter().map(|set| format!(" --set {set}")));
+        format!("{}{sets}", files[side].display())
+    });
+    let compared = match both_sides(args, [&a, &b], names, seeds, program, console) {
         Ok(done) => done,
         Err(exit) => return exit,
     };
     if let Some(note) = a.root().bytes_note().or(b.root().bytes_note()).filter(|_| !args.quiet) {
         console.error(note);
     }
+    let usual = || Path::new("reports").join(format!("compare-{}", a.root().name));
+    let out = (!args.no_report).then(|| args.out.clone().unwrap_or_else(usual));
+    let written = out.map(|out| write(&compared, &out)).transpose();
     if args.json {
-        let side = |spec: &Spec| format!("{:016x}", spec.root().config_hash);
-        let document = Document {
-            schema: 1,
-            a: Side { file: files[0], sets: &sets[0], config_hash: side(&a) },
-            b: Side { file: files[1], sets: &sets[1], config_hash: side(&b) },
-            seeds: &seeds,
-            comparison: &comparison,
+        let side = |at: usize, spec: &Spec| Side {
+            file: files[at],
+            sets: &sets[at],
+            config_hash: format!("{:016x}", spec.root().config_hash),
         };
-        match serde_json::to_string(&document) {
-            Ok(text) => console.json(text),
-            Err(error) => console.error(format!("cannot encode the comparison as JSON: {error}")),
-        }
-        return Exit::Met;
+        print_json(&compared, [side(0, &a), side(1, &b)], console);
+    } else {
+        let page = written.as_ref().ok().and_then(Option::as_deref);
+        let pointer = findings::pointer(page, args.verbose);
+        console.rows(rows::rows(&compared).into_iter().chain(pointer), args.verbose);
     }
-    for (letter, file, sets) in [("A", files[0], &sets[0]), ("B", files[1], &sets[1])] {
-        let sets: String = sets.iter().map(|set| format!(" --set {set}")).collect();
-        console.line(format!("{letter}: {}{sets}", file.display()));
-    }
-    console.line(format!("{}, the same on both sides", counted(seeds.len(), "seed")));
-    console.line("");
-    table(&comparison).iter().for_each(|line| console.prose(line));
-    for (letter, names) in [("A", &comparison.only_a), ("B", &comparison.only_b)] {
-        if !names.is_empty() {
-            console.prose(format!("only in {letter}: {}", names.join(", ")));
-        }
-    }
-    if seeds.len() < PAIRS_WANTED {
-        console.line(format!(
-            "fewer than {PAIRS_WANTED} seeds: the confidence intervals are too narrow"
-        ));
-    }
-    Exit::Met
+    let Err(error) = written else { return Exit::Met };
+    console.error(error.to_string());
+    // A comparison has always worked in a directory that cannot be written, so only a report that was asked for must succeed.
+    if args.out.is_some() { Exit::Failed } else { Exit::Met }
 }
 
-/// Runs both sides; returns the seeds that were finished on both, and their comparison.
+/// Writes the page, and returns its path.
+fn write(compared: &Compared, out: &Path) -> Result<PathBuf, ReportError> {
+    folder::exchange(out, &[(PAGE.into(), compare::page(compared)?.into_bytes())], &|_| false)?;
+    Ok(out.join(PAGE))
+}
+
+fn print_json(compared: &Compared, [a, b]: [Side<'_>; 2], console: &mut Console) {
+    compared.warning.iter().for_each(|it| console.error(it));
+    let expectation = |pair: [Option<&Goal>; 2]| {
+        let [a, b] = pair.map(|it| it.map(Goal::json));
+        json!({ "a": a, "b": b })
+    };
+    let expectations = compared.expectations().into_iter().map(expectation).collect();
+    let Compared { seeds, comparison, .. } = compared;
+    match serde_json::to_string(&Document { schema: 1, a, b, seeds, comparison, expectations }) {
+        Ok(text) => console.json(text),
+        Err(error) => console.error(format!("cannot encode the comparison as JSON: {error}")),
+    }
+}
+
+/// Runs both sides, and compares the seeds that were finished on both.
 fn both_sides(
     args: &CompareArgs,
     scenarios: [&Spec; 2],
+    names: [String; 2],
     seeds: Vec<u64>,
     program: &Program,
     console: &mut Console,
-) -> Result<(Vec<u64>, Comparison), Exit> {
+) -> Result<Compared, Exit> {
     let stop = interrupt::listen("comparing the seeds that finished on both sides");
     let batch = Batch {
         plugin: program.plugin,
@@ -193,30 +222,10 @@ fn both_sides(
         console.error("no seed finished on both sides: there is nothing to compare");
         return Err(Exit::Failed);
     }
-    let [a, b]: [Vec<_>; 2] = [0, 1].map(|side| {
-        let paired = sides[side].iter().filter(|it| both.contains(&it.root().result.seed));
-        paired.map(|run| Collector::paired(&RunRow::of(scenarios[side], run))).collect()
-    });
-    Ok((seeds, Comparison::of(&a, &b)))
-}
-
-fn table(Comparison { metrics, names, .. }: &Comparison) -> Vec<String> {
-    let width = metrics.iter().map(|metric| metric.name.len()).max().unwrap_or(0);
-    let line = |name: &str, sides: [Option<f64>; 2], decimals: usize, words: &str| {
-        let [a, b] = sides.map(|value| figure(value, decimals, ""));
-        format!("{name:width$}  {a:>9} -> {b:>9}  {words}")
-    };
-    let mut lines =
-        vec![format!("{:width$}  {:>9} -> {:>9}  B compared with A", "", "median A", "median B")];
-    for (metric, name) in metrics.iter().zip(names) {
-        let decimals = if metric.unit == Unit::BytesPerSecond.symbol() { 0 } else { 3 };
-        let (a, b) = (&metric.a, &metric.b);
-        lines.push(line(&metric.name, [a.median, b.median], decimals, &metric.words));
-        // For recovery, the tail matters as much as the median.
-        if name.key == RECOVERY.key {
-            lines.push(line("", [a.p99, b.p99], decimals, "99th percentile"));
-            lines.push(line("", [a.max, b.max], decimals, "worst seed"));
-        }
+    let mut compared = names.map(compare::Side::new);
+    for ((side, runs), spec) in compared.iter_mut().zip(sides).zip(scenarios) {
+        let paired = runs.into_iter().filter(|it| both.contains(&it.root().result.seed));
+        paired.for_each(|run| side.add(&RunRow::of(spec, run)));
     }
-    lines
+    Ok(Compared::new(compared, seeds, scenarios.iter().find_map(|it| it.shared_draws_warning())))
 }

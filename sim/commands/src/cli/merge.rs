@@ -35,15 +35,17 @@ pub(super) struct MergeArgs {
     /// Do not print the table
     #[arg(long)]
     quiet: bool,
+    /// On a terminal, show all tables and not only the answer. Piped output always has them
+    #[arg(long)]
+    verbose: bool,
 }
 
 pub(super) fn merge(args: &MergeArgs, console: &mut Console) -> Exit {
     match merge_and_draw(&args.dirs, &args.out, &args.pictures.drawing()) {
-        Ok((manifest, table)) => {
+        Ok((manifest, completed)) => {
             if !args.quiet {
-                sweep::show(&table, &manifest, console);
-                console.line("");
-                console.line(format!("results in {}", args.out.display()));
+                let rows = sweep::rows(&completed, &manifest, &args.out, console.width(), args.verbose);
+                console.rows(rows, args.verbose);
             }
             Exit::Met
         }

@@ -6,6 +6,7 @@ mod ci;
 mod compare;
 mod config_flags;
 pub mod console;
+mod findings;
 mod flight;
 mod interrupt;
 mod list;
@@ -97,7 +98,7 @@ enum Verb {
     Merge(merge::MergeArgs),
     /// Run two scenarios over the same seeds and report the differences
     Compare(compare::CompareArgs),
-    /// Find settings that meet targets for detection time, false positives and traffic
+    /// Find settings with which a scenario meets its expectations, or that meet targets for detection and traffic
     Tune(tune::TuneArgs),
     /// Reproduce published experiments and compare the results
     Papers(papers::PapersArgs),
@@ -170,7 +171,7 @@ impl Invocation {
             Verb::Sweep(args) => sweep::sweep(&args, program, &mut console),
             Verb::Merge(args) => merge::merge(&args, &mut console),
             Verb::Compare(args) => compare::compare(&args, program, &mut console),
-            Verb::Tune(args) => tune::tune(&args, &mut console),
+            Verb::Tune(args) => tune::tune(&args, program, &mut console),
             Verb::Audit(args) => audit::audit(&args, program, &mut console),
             Verb::Papers(args) => papers::papers(&args, program, &mut console),
         };

@@ -9,6 +9,7 @@ use uwasa_sim_scenario::{FOLDER, Spec};
 use super::sweep::SweepArgs;
 use super::{Invocation, Sets, Verb};
 use crate::search::capsule::Capsule;
+use crate::study::tune::for_scenario::Vary;
 
 impl Invocation {
     /// Whether it would run servers or real programs, or read the configuration files of agents.
@@ -37,7 +38,11 @@ impl Invocation {
             }
             Verb::Audit(args) => args.sets.iter().any(|set| adds_servers(set)),
             Verb::Play(_) => true,
-            Verb::List(_) | Verb::Merge(_) | Verb::Tune(_) | Verb::Papers(_) => false,
+            Verb::Tune(args) => args.scenario.file.as_ref().is_some_and(|file| {
+                let mut varied = args.scenario.vary.iter().flat_map(Vary::keys);
+                self.is_for_servers(file, &args.scenario.sets) || varied.any(adds_servers)
+            }),
+            Verb::List(_) | Verb::Merge(_) | Verb::Papers(_) => false,
         }
     }
 

@@ -1,17 +1,22 @@
 //! `sim sweep`: a scenario at every point of a grid.
 
+mod rows;
+
 use std::path::PathBuf;
 
 use clap::Args;
 use uwasa_sim_base::counted;
 use uwasa_sim_engine::run::memory::Footprint;
 use uwasa_sim_engine::run::runner::Progress;
+use uwasa_sim_report::terminal::{Row, Text, Tone};
 
 use super::picture_flags::PictureFlags;
 use super::run::Seeds;
 use super::{Console, Exit, Sets, interrupt, load_one, memory, progress};
 use crate::program::Program;
-use crate::study::sweep::{Axis, Grid, Manifest, Order, Plan, Shard, Sweep, SweepError, fold};
+use crate::study::sweep::{Axis, Grid, Order, Plan, Shard, Sweep, SweepError};
+
+pub(super) use rows::rows;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -23,6 +28,7 @@ Examples:
       also a heat map of one figure; on a finished sweep it only draws
 
 A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1. Files in DIR:
+  report.html    where the expectations stop holding, with the charts of their figures and of those that vary most
   sweep.json     the manifest; a different sweep cannot use the directory
   results.jsonl  one line of JSON per unit, in order
   table.csv      quantiles of every figure at every point
@@ -66,6 +72,9 @@ pub(super) struct SweepArgs {
     /// Do not show progress or the table
     #[arg(long)]
     quiet: bool,
+    /// On a terminal, show all tables and not only the answer. Piped output always has them
+    #[arg(long)]
+    verbose: bool,
 }
 
 pub(super) fn sweep(args: &SweepArgs, program: &Program, console: &mut Console) -> Exit {
@@ -127,8 +136,8 @@ fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), Sweep
         total,
     };
     let stop = interrupt::listen("finished units are kept");
-    let work = |progress: &Progress| sweep.run(jobs.count, progress);
-    let done = progress::shown_work(view, args.quiet, &stop, work)?;
+    let work = |progress: &Progress| sweep.complete(jobs.count, progress);
+    let (done, completed) = progress::shown_work(view, args.quiet, &stop, work)?;
     if args.quiet {
         return Ok(());
     }
@@ -141,28 +150,17 @@ fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), Sweep
     } else {
         format!(" of shard {}", args.shard)
     };
-    console.line(format!(
-        "{}: {}{whole} at {}{again}",
-        plan.manifest.scenario,
-        counted(done.units, "unit"),
-        counted(plan.manifest.grid.len(), "point")
-    ));
-    console.line("");
-    show(&done.table, &plan.manifest, console);
-    console.line("");
-    console.line(format!("results in {}", args.out.display()));
+    let (units, points) = (counted(done.units, "unit"), counted(plan.manifest.grid.len(), "point"));
+    let head = Text::toned(Tone::Strong, &plan.manifest.scenario)
+        .and(Tone::Plain, format!(": {units}{whole} at {points}{again}"));
+    let mut all = vec![Row::main(head), Row::blank()];
+    all.extend(rows(&completed, &plan.manifest, &args.out, console.width(), args.verbose));
     if done.broken > 0 {
-        console.line(format!("invariants were violated in {}", counted(done.broken, "unit")));
+        let text = format!("invariants were violated in {}", counted(done.broken, "unit"));
+        all.push(Row::main(Text::toned(Tone::Bad, text)));
     }
+    console.rows(all, args.verbose);
     Ok(())
-}
-
-/// Prints the tables. A terminal gets a wide one in parts.
-pub(super) fn show(tables: &str, manifest: &Manifest, console: &mut Console) {
-    let axes = manifest.grid.0.iter().filter(|it| it.values.len() > 1).count();
-    for line in fold(tables, axes, console.width().unwrap_or(usize::MAX)) {
-        if line.starts_with('|') { console.line(line) } else { console.prose(line) }
-    }
 }
 
 /// Prints what is wrong and says which exit code it means.

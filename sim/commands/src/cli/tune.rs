@@ -1,4 +1,6 @@
-//! `sim tune`: settings that meet targets.
+//! `sim tune`: its arguments, and the search for settings that meet targets. `scenario` has the search for a scenario.
+
+mod scenario;
 
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
@@ -11,15 +13,21 @@ use uwasa_sim_engine::run::memory::{Footprint, bytes_of};
 use uwasa_sim_engine::run::runner::Progress;
 use uwasa_sim_scenario::{Nanos, Spec};
 
+use self::scenario::ScenarioArgs;
 use super::run::Seeds;
-use super::{Console, Exit, interrupt, progress};
+use super::{Console, Exit, findings, interrupt, progress};
+use crate::program::Program;
 use crate::study::tune::{
     Ask, Pauses, Searched, Standing, TuneError, Tuned, Want, Wish, agent_words, default_detection,
-    latency, loss, scenario, search, write_with,
+    latency, loss, scenario, search_and_warn, write_with,
 };
 
 const EXAMPLES: &str = "\
 Examples:
+  sim tune flaky-pod.toml
+      the fewest changes of the agents' settings with which the scenario meets its expectations
+  sim tune leader-dies.toml --vary raft_multiplier,rpc_hold_timeout --vary 'service[0].check.interval=2s,5s'
+      the same, changing only these settings
   sim tune --nodes 1000 --loss 0.1 --want detect=5s --want false-failures=1/node-week --want bytes=20kB/s
       settings that meet all three, and a scenario that confirms them:
   sim run reports/tune/tuned.toml
@@ -28,7 +36,10 @@ Examples:
   sim tune --nodes 200 --pauses share=0.02,on=300ms,p99=2s,off=10s --want detect=10s --want t95=1s
       with 2 % of the nodes pausing repeatedly
 
-Targets:
+With a scenario, the result is confirmed on seeds that the search did not use, and written to agent.json for serf or consul.
+If no settings pass, sim names the expectations that conflict and the nearest candidates.
+
+Targets, without a scenario:
   detect=5s                     every node detects 95 % of crashes within this time
   detect=2x                     the same, this many times as fast as with the profile `lan`, which is measured first
   false-failures=1/node-week    false positives per node-second, -minute, -hour, -day, -week or -year
@@ -38,8 +49,8 @@ Targets:
 A target is met if the runs confirm it with 95 % confidence. It is unproven if they do not contradict it but are too few.
 
 Exit codes:
-  0  every target is met
-  1  a target is missed or unproven with the best settings found
+  0  every expectation or target is met
+  1  one is missed or unproven with the best settings found
   2  invalid input
   3  system error
 130  interrupted by Ctrl-C: the best settings so far are printed and written";
@@ -48,25 +59,29 @@ Exit codes:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct TuneArgs {
-    /// Number of nodes
+    #[command(flatten)]
+    pub(super) scenario: ScenarioArgs,
+    /// Number of nodes, without a scenario
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(3..=100_000))]
-    nodes: u32,
+    #[arg(required_unless_present = "file", conflicts_with = "file")]
+    nodes: Option<u32>,
     /// Share of lost datagrams, 0 to below 1; TCP segments are lost at the same rate, and retransmitted
-    #[arg(long, value_name = "SHARE", default_value = "0", value_parser = loss)]
+    #[arg(long, value_name = "SHARE", default_value = "0", value_parser = loss, conflicts_with = "file")]
     loss: f64,
     /// One-way delay: median and 99th percentile
     #[arg(long, value_name = "MEDIAN,P99", default_value = "500us,3ms", value_parser = latency)]
+    #[arg(conflicts_with = "file")]
     latency: (Nanos, Nanos),
     /// Process pauses: share of the nodes, median and 99th percentile of a pause, and time between pauses
-    #[arg(long, value_name = "share=,on=,p99=,off=")]
+    #[arg(long, value_name = "share=,on=,p99=,off=", conflicts_with = "file")]
     pauses: Option<Pauses>,
-    /// A target; see below
-    #[arg(long = "want", value_name = "TARGET", required = true)]
+    /// A target, without a scenario; see below
+    #[arg(long = "want", value_name = "TARGET", required_unless_present = "file", conflicts_with = "file")]
     wants: Vec<Wish>,
-    /// Maximum number of runs
-    #[arg(long, value_name = "N", default_value_t = 240, value_parser = clap::value_parser!(u32).range(1..))]
-    budget: u32,
-    /// Seeds for the search; the confirming scenario uses others
+    /// Maximum number of runs; defaults to 800 with a scenario, and to 240 without
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    budget: Option<u32>,
+    /// Seeds for the search; the confirmation uses others
     #[arg(long, value_name = "N|a..b", default_value = "10001..10200", value_parser = Seeds::parse)]
     seeds: Seeds,
     /// Parallel runs; defaults to all cores. Does not affect the results
@@ -80,6 +95,8 @@ pub(super) struct TuneArgs {
     quiet: bool,
 }
 
+/// The most runs of a search for targets, unless `--budget` is given.
+const BUDGET: u32 = 240;
 /// Peers that a node probes in a long search run.
 const PEERS: usize = 400;
 /// The shortest target, in seconds.
@@ -87,29 +104,39 @@ const MILLISECOND: f64 = 0.001;
 /// Rows of the table of settings.
 const ROWS: usize = 12;
 
-fn asked(args: &TuneArgs) -> Ask {
+fn asked(args: &TuneArgs, nodes: u32) -> Ask {
     let plain = |wish: &Wish| match wish {
         Wish::Want(want) => Some(want.clone()),
         Wish::Faster(_) => None,
     };
     Ask {
-        nodes: args.nodes,
+        nodes,
         loss: args.loss,
         latency: args.latency,
         pauses: args.pauses,
         wants: args.wants.iter().filter_map(plain).collect(),
         seeds: args.seeds.0.clone(),
-        budget: usize::try_from(args.budget).unwrap_or(usize::MAX),
+        budget: usize::try_from(args.budget.unwrap_or(BUDGET)).unwrap_or(usize::MAX),
     }
 }
 
-pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
-    let ask = asked(args);
+pub(super) fn tune(args: &TuneArgs, program: &Program, console: &mut Console) -> Exit {
+    match (&args.scenario.file, args.nodes) {
+        (Some(file), _) => scenario::tune(file, args, program, console).unwrap_or_else(|exit| exit),
+        (None, Some(nodes)) if args.scenario.sets.is_empty() => for_targets(asked(args, nodes), args, console),
+        (None, _) => {
+            console.error("--set, --config-file and --config-dir change a scenario: name one, as in sim tune my.toml");
+            Exit::Input
+        }
+    }
+}
+
+fn for_targets(ask: Ask, args: &TuneArgs, console: &mut Console) -> Exit {
     if let Err(error) = folder::check(&args.out) {
         console.error(error.to_string());
         return Exit::Failed;
     }
-    let nodes = usize::try_from(args.nodes).unwrap_or(usize::MAX);
+    let nodes = usize::try_from(ask.nodes).unwrap_or(usize::MAX);
     let world = Footprint { nodes, bytes: bytes_of(nodes, false, PEERS.min(nodes)) };
     let jobs = world.jobs(ask.budget, args.jobs);
     let stop = interrupt::listen("reporting the best settings so far");
@@ -120,23 +147,17 @@ pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
     let todo =
         progress::Work { name: "tune".into(), noun: "runs at most", runs: ask.budget, total: 0 };
     let work = |progress: &Progress| find(ask, &args.wants, jobs.count, progress);
-    let (ask, lines, tuned) = match progress::shown_work(todo, args.quiet, &stop, work) {
+    let (ask, lines, (tuned, warning)) = match progress::shown_work(todo, args.quiet, &stop, work) {
         Ok(Found { tuned: None, lines, .. }) => {
             lines.iter().for_each(|line| console.error(line));
             return Exit::Missed;
         }
-        Ok(Found { tuned: Some(tuned), .. }) if tuned.runs == 0 => {
+        Ok(Found { tuned: Some((tuned, _)), .. }) if tuned.runs == 0 => {
             console.error("interrupted: no run finished, so there are no results");
             return Exit::Failed;
         }
         Ok(Found { ask, lines, tuned: Some(tuned) }) => (ask, lines, tuned),
-        Err(error) => {
-            console.error(error.to_string());
-            return match error {
-                TuneError::Scenario(_) => Exit::Input,
-                TuneError::Run(_) | TuneError::Threads(_) => Exit::Failed,
-            };
-        }
+        Err(error) => return failed(&error, console),
     };
     let mut remarks = lines.clone();
     if stop.load(Ordering::Relaxed) {
@@ -146,8 +167,8 @@ pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
         remarks.push("The search was interrupted.".into());
     }
     lines.iter().for_each(|line| console.line(line));
-    let exit = tell(&ask, &tuned, console);
-    match write_with(&ask, &tuned, &tuned.whole_again_s, &remarks, &args.out) {
+    let exit = tell(&ask, &tuned, warning.as_deref(), console);
+    match write_with(&ask, &tuned, &tuned.whole_again_s, &remarks, warning.as_slice(), &args.out) {
         Ok(files) => {
             files.iter().for_each(|file| console.line(format!("wrote {}", file.display())));
             let scenario = shell_word(&args.out.join("tuned.toml").display().to_string());
@@ -161,14 +182,23 @@ pub(super) fn tune(args: &TuneArgs, console: &mut Console) -> Exit {
     }
 }
 
+/// Prints what is wrong, and says which exit code it means.
+fn failed(error: &TuneError, console: &mut Console) -> Exit {
+    console.error(error.to_string());
+    match error {
+        TuneError::Scenario(_) => Exit::Input,
+        TuneError::Run(_) | TuneError::Threads(_) => Exit::Failed,
+    }
+}
+
 /// What came of a search.
 struct Found {
     /// What was asked for, wishes against the default as times.
     ask: Ask,
     /// How fast the default is, if a wish is measured against it.
     lines: Vec<String>,
-    /// `None`: the default is so slow that there is nothing to measure against.
-    tuned: Option<Searched>,
+    /// The result with its warning. `None`: the default is so slow that there is nothing to measure against.
+    tuned: Option<(Searched, Option<String>)>,
 }
 
 /// Searches; if a target is measured against the default settings, these run first.
@@ -187,7 +217,7 @@ fn find(
         let (default, runs) = default_detection(&ask, jobs, progress)?;
         if runs == 0 {
             // Interrupted.
-            return Ok(Found { tuned: Some(search(&ask, jobs, progress)?), ask, lines });
+            return Ok(Found { tuned: Some(search_and_warn(&ask, jobs, progress)?), ask, lines });
         }
         let Some(default) = default else {
             lines.push(
@@ -208,11 +238,11 @@ fn find(
             default / times
         ));
     }
-    let tuned = search(&ask, jobs, progress)?;
+    let tuned = search_and_warn(&ask, jobs, progress)?;
     Ok(Found { ask, lines, tuned: Some(tuned) })
 }
 
-fn tell(ask: &Ask, tuned: &Searched, console: &mut Console) -> Exit {
+fn tell(ask: &Ask, tuned: &Searched, warning: Option<&str>, console: &mut Console) -> Exit {
     let Some(best) = tuned.tried.first() else { return Exit::Missed };
     console.line(format!(
         "{} nodes, {} % loss: {:.0} settings screened by formula, {} simulated in {}",
@@ -246,6 +276,7 @@ fn tell(ask: &Ask, tuned: &Searched, console: &mut Console) -> Exit {
     if ask.pauses.is_some() {
         console.line("  Declaring a paused node failed does not count as a false positive.");
     }
+    console.rows(warning.map(findings::warning), false);
     console.line("");
     agent_words(tuned).iter().for_each(|line| console.line(line));
     console.line("");

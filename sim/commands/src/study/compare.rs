@@ -4,6 +4,9 @@
 //! interval comes from a bootstrap with a fixed generator, so the same runs always give the same digits. A sign test
 //! asks only in how many seeds which side was lower.
 
+mod page;
+mod sides;
+
 use std::cmp::Ordering;
 
 use serde::Serialize;
@@ -14,6 +17,9 @@ use uwasa_sim_engine::results::metric_table::Unit;
 use uwasa_sim_engine::results::outcome::Quantiles;
 
 use crate::study::sweep::{Name, Series};
+
+pub(crate) use page::page;
+pub(crate) use sides::{Compared, LETTERS, Side};
 
 /// Resamples of the bootstrap.
 const RESAMPLES: usize = 4_000;
@@ -46,6 +52,14 @@ pub struct Metric {
     pub p: f64,
     /// The same as a sentence.
     pub words: String,
+}
+
+impl Metric {
+    /// Whether the sides differ by more than chance, or in how often the figure is missing.
+    fn differs(&self) -> bool {
+        self.a.never != self.b.never
+            || self.effect.is_some_and(|it| !(it.low..=it.high).contains(&0.0))
+    }
 }
 
 /// A mean paired difference with its 95 % interval.
@@ -190,9 +204,14 @@ fn words(metric: &Metric, kind: Unit) -> String {
             _ => "no seed has a value on both sides".into(),
         };
     };
+    // The mean leaves out the worst seeds of a side, so it must not call that side the better one.
+    if metric.a.never != metric.b.never {
+        let (a, b) = (metric.a.never, metric.b.never);
+        return format!("never in {a} of {pairs} seeds of A and in {b} of B, {}", probability(metric.p));
+    }
     let decimals = decimals(effect.mean.abs().max(effect.low.abs()).max(effect.high.abs()));
     let unit = kind.suffix();
-    let p = if metric.p < 0.001 { "p < 0.001".into() } else { format!("p = {:.3}", metric.p) };
+    let p = probability(metric.p);
     let (low, high) = (effect.low, effect.high);
     if (low..=high).contains(&0.0) {
         return format!(
@@ -215,6 +234,10 @@ fn words(metric: &Metric, kind: Unit) -> String {
     format!(
         "B {size:.decimals$}{unit} {direction} [{near:.decimals$}, {far:.decimals$}], in {seeds} of {pairs} seeds, {p}"
     )
+}
+
+fn probability(p: f64) -> String {
+    if p < 0.001 { "p < 0.001".into() } else { format!("p = {p:.3}") }
 }
 
 /// Decimals that show three digits of a number of this size.
@@ -273,6 +296,13 @@ mod tests {
         assert!((sign_test(2, 8) - 0.109_375).abs() < 1e-9);
         assert!((sign_test(0, 0) - 1.0).abs() < 1e-12);
         assert!(sign_test(0, 1_000) < 1e-100);
+    }
+
+    #[test]
+    fn a_side_that_answers_in_few_seeds_is_not_the_faster_one() {
+        let mostly_dead = [Some(0.1), None, None, None];
+        let compared = metric(0, "x", Unit::Latency, &[Some(0.5); 4], &mostly_dead);
+        assert_eq!(compared.words, "never in 0 of 4 seeds of A and in 3 of B, p = 0.625");
     }
 
     #[test]

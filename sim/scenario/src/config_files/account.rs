@@ -22,7 +22,7 @@ pub const UNUSED: &str = "the agent does not implement this";
 #[derive(Clone, Debug, Serialize)]
 pub struct Account {
     /// `serf` or `consul`.
-    agent: &'static str,
+    pub agent: &'static str,
     /// In the order in which they are merged.
     files: Vec<String>,
     pub simulated: Vec<String>,

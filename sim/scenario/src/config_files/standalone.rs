@@ -20,7 +20,7 @@ impl Configured {
         let mut problems = Problems::new(&self.spec.root().file, &self.sets);
         let root = document::read_with(&self.text, &self.sets, &mut problems);
         let Some(Value::Table(entries)) = root.map(|it| it.value) else { return Table::new() };
-        let mut table = Copier { keys: Vec::new(), problems }.table("", &entries);
+        let mut table = Copier { is_shared: true, keys: Vec::new(), problems }.table("", &entries);
         if let Toml::Table(config) = table.entry("config").or_insert_with(|| Table::new().into()) {
             // A capsule would otherwise name each rule here, and so override the `rules` of a datacenter.
             config.entry("rules").or_insert_with(|| "uwasa".into());
@@ -29,7 +29,19 @@ impl Configured {
     }
 }
 
+impl crate::Source<'_> {
+    /// The scenario with all changes applied and nothing left out but its comments. It is empty if the text is not TOML.
+    pub fn document(self) -> Table {
+        let mut problems = Problems::new(self.file, self.sets);
+        let root = document::read_with(self.text, self.sets, &mut problems);
+        let Some(Value::Table(entries)) = root.map(|it| it.value) else { return Table::new() };
+        Copier { is_shared: false, keys: Vec::new(), problems }.table("", &entries)
+    }
+}
+
 struct Copier<'a> {
+    /// Whether it leaves out [`DROPPED`], and replaces [`SECRETS`].
+    is_shared: bool,
     /// The gossip keys so far.
     keys: Vec<Vec<u8>>,
     problems: Problems<'a>,
@@ -37,14 +49,15 @@ struct Copier<'a> {
 
 impl Copier<'_> {
     fn table(&mut self, name: &str, entries: &[Entry]) -> Table {
-        let kept = entries.iter().filter(|it| !DROPPED.contains(&[name, &it.key]));
+        let is_shared = self.is_shared;
+        let kept = entries.iter().filter(|it| !is_shared || !DROPPED.contains(&[name, &it.key]));
         kept.filter_map(|it| Some((it.key.clone(), self.value([name, &it.key], &it.item)?)))
             .collect()
     }
 
     fn value(&mut self, place: [&str; 2], item: &Item) -> Option<Toml> {
         Some(match &item.value {
-            Value::String(_) if SECRETS.contains(&place) => self.stand_in(item)?.into(),
+            Value::String(_) if self.is_shared && SECRETS.contains(&place) => self.stand_in(item)?.into(),
             Value::String(text) => text.as_str().into(),
             Value::Integer(number) => (*number).into(),
             Value::Float(number) => (*number).into(),

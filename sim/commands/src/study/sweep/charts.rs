@@ -5,7 +5,6 @@ use uwasa_sim_engine::results::outcome::{Quantiles, figure};
 use uwasa_sim_report::ReportError;
 use uwasa_sim_report::plot::{Axis, Heat, Line, Plot, Shade, Stroke};
 
-use super::Shard;
 use super::plan::Manifest;
 use super::row::PoolRow;
 use super::table::Tables;
@@ -37,10 +36,10 @@ impl Score {
 /// A shard and a single point get none.
 pub(super) fn files(
     manifest: &Manifest,
-    Tables { scores, maps, axes, .. }: &Tables<'_>,
+    tables: &Tables<'_>,
 ) -> Result<Vec<(String, Vec<u8>)>, ReportError> {
-    let is_whole = manifest.shard == Shard::WHOLE && scores.len() == manifest.grid.len();
-    let Some((last, down)) = axes.0.split_last().filter(|_| is_whole) else {
+    let Tables { scores, maps, axes, .. } = tables;
+    let Some((last, down)) = axes.0.split_last().filter(|_| tables.is_whole()) else {
         return Ok(Vec::new());
     };
     let seeds = manifest.seeds.len();

@@ -7,7 +7,7 @@ use uwasa_sim_base::seconds;
 use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::results::metrics::Writes;
 use uwasa_sim_engine::results::outcome::RouteFigures;
-use uwasa_sim_scenario::Spec;
+use uwasa_sim_scenario::{Measure, Spec};
 
 /// The figures of a run with servers. Rows of older sweeps lack them.
 #[derive(Serialize, Deserialize)]
@@ -39,6 +39,35 @@ impl ClientRow {
             zones.push(Zone { name: zone.name.clone(), unresolved, figures });
         }
         Self { writes_again_s: writes.again.iter().map(|it| it.map(seconds)).collect(), zones }
+    }
+}
+
+impl ClientRow {
+    /// Whether each kind of client had a result in some zone; `None`: there are no clients.
+    pub(super) fn is_answered(&self) -> Option<bool> {
+        // These figures have no sample unless a request of their kind has succeeded.
+        const WITNESSES: [Measure; 6] = [
+            Measure::WriteLatency,
+            Measure::ReadLatency,
+            Measure::DnsLatency,
+            Measure::HttpLatency,
+            Measure::WatchesUnavailable,
+            Measure::LocksLost,
+        ];
+        let of_kind = |measure| {
+            let samples = self.zones.iter().filter_map(|zone| zone.sample(measure));
+            samples.map(|it| it.is_some()).max()
+        };
+        WITNESSES.into_iter().filter_map(of_kind).min()
+    }
+}
+
+impl Zone {
+    /// `None`: the zone has no clients for this measure. `Some(None)`: the run has no sample of it.
+    pub(super) fn sample(&self, measure: Measure) -> Option<Option<f64>> {
+        let key = measure.json_key();
+        // Earlier releases stored a missing sample as an unresolved zero.
+        Some(self.figures.get(&key)?.filter(|it| *it > 0.0 || !self.unresolved.contains(&key)))
     }
 }
 

@@ -2,17 +2,17 @@
 
 use uwasa_sim_base::{counted, thousands};
 use uwasa_sim_engine::results::metric_table::{
-    FALSE_FAILURES, OWN_SIDE, QUERY_ACKS, QUERY_RESPONSES, RECOVERY, SPLIT_DELIVERED,
+    FALSE_FAILURES, OWN_SIDE, RECOVERY, SPLIT_DELIVERED,
     SPLIT_DETECTED, SPLIT_MERGED, SPLIT_NOTICED, Unit,
 };
 use uwasa_sim_engine::results::outcome::Quantiles;
 use uwasa_sim_report::plot::Shade;
-use uwasa_sim_scenario::Measure;
 
+use super::figures::Figure;
 use super::grid::{Grid, Shard};
 use super::labels::Label;
 use super::plan::Manifest;
-use super::series::{ACKS, HELD, MEMBERS_SEEN, RESPONSES, Series, pool_keys};
+use super::series::{MEMBERS_SEEN, Name, Series, is_more_better, pool_keys};
 use super::table::aligned;
 
 /// The figures whose names do not tell enough.
@@ -83,6 +83,13 @@ struct Cell {
     median: Option<f64>,
 }
 
+impl Cell {
+    fn of(seeds: &Quantiles, more_is_better: bool) -> Self {
+        let worst = if more_is_better && seeds.never == 0 { seeds.min } else { seeds.max };
+        Self { worst, median: seeds.median }
+    }
+}
+
 /// One figure at every point.
 pub(super) struct Map {
     name: String,
@@ -107,6 +114,18 @@ impl Map {
         .collect()
     }
 
+    /// The map of a figure that has been collected already. `None`: that point does not have it.
+    pub(super) fn of(name: &Name, points: &[Option<&Figure>]) -> Self {
+        let more_is_better = name.is_more_better();
+        let cell = |it: &Option<&Figure>| it.map(|it| Cell::of(&it.quantiles, more_is_better));
+        Self {
+            name: name.to_string(),
+            kind: points.iter().flatten().next().map(|it| (it.unit, more_is_better)),
+            cells: points.iter().map(cell).collect(),
+            others: Vec::new(),
+        }
+    }
+
     /// Adds the next point.
     pub(super) fn add(&mut self, all: &[Series]) {
         if self.cells.is_empty() {
@@ -117,7 +136,7 @@ impl Map {
             let (it, more_is_better) =
                 (Quantiles::of(series.samples.clone()), is_more_better(&series.name.key));
             self.kind = Some((series.unit, more_is_better));
-            Cell { worst: if more_is_better { it.min } else { it.max }, median: it.median }
+            Cell::of(&it, more_is_better)
         });
         self.cells.push(cell);
     }
@@ -226,16 +245,9 @@ impl Map {
     }
 }
 
-fn is_more_better(key: &str) -> bool {
-    let shares = [QUERY_ACKS.key, QUERY_RESPONSES.key, ACKS, RESPONSES, SPLIT_NOTICED.key];
-    shares.contains(&key)
-        || [HELD, Measure::FewestInstances.key()].contains(&key)
-        || key.starts_with(MEMBERS_SEEN)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::series::{Name, Scope, Subject};
+    use super::super::series::{Scope, Subject};
     use super::*;
 
     fn map(key: &str, unit: Unit, points: &[&[Option<f64>]]) -> Map {

@@ -8,7 +8,7 @@ use super::grid::Shard;
 use super::maps::Drawing;
 use super::places::Places;
 use super::plan::Manifest;
-use super::store::{Store, find};
+use super::store::{Completed, Store, find};
 
 /// Missing units that are named one by one.
 const NAMED: usize = 3;
@@ -20,7 +20,7 @@ const NAMED: usize = 3;
 /// [`SweepError::Input`] with every problem: folders that hold no sweep, parts of different sweeps, parts that are there
 /// twice, missing or not finished. [`SweepError::Disk`].
 pub fn merge(dirs: &[PathBuf], out: &Path) -> Result<String, SweepError> {
-    merge_and_draw(dirs, out, &Drawing::default()).map(|(_, table)| table)
+    merge_and_draw(dirs, out, &Drawing::default()).map(|(_, completed)| completed.table)
 }
 
 /// The same with maps and labels. Also returns the manifest of the whole sweep.
@@ -28,7 +28,7 @@ pub(crate) fn merge_and_draw(
     dirs: &[PathBuf],
     out: &Path,
     drawing: &Drawing,
-) -> Result<(Manifest, String), SweepError> {
+) -> Result<(Manifest, Completed), SweepError> {
     let mut problems = Vec::new();
     let mut parts: Vec<(&PathBuf, Manifest, Places)> = Vec::new();
     for dir in dirs {

@@ -1,14 +1,22 @@
 //! `sim sweep`: a scenario at every point of a grid, over seeds; parallel, resumable, divisible among machines.
 
+mod boundary;
 mod charts;
 mod clients;
+mod expectations;
+mod figures;
+mod findings;
 mod fold;
+mod goals;
 mod grid;
 mod labels;
 mod maps;
 mod merge;
+mod overview;
+pub(crate) mod page;
 mod places;
 mod plan;
+pub(crate) mod plots;
 mod row;
 mod run;
 mod series;
@@ -24,7 +32,13 @@ use uwasa_core::text::shown;
 use uwasa_sim_base::folder;
 use uwasa_sim_engine::run::runner::RunError;
 
+pub(crate) use boundary::magnitude;
+pub(crate) use figures::{Figure, varying};
 pub(crate) use fold::fold;
+pub(crate) use goals::{Goal, Goals, Kind};
+pub(crate) use overview::{Overview, cell};
+pub(crate) use findings::{Finding, Verdicts};
+pub(crate) use store::Completed;
 pub use grid::{Axis, Grid, Point, Shard};
 pub(crate) use labels::Label;
 pub(crate) use maps::Drawing;

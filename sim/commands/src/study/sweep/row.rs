@@ -16,6 +16,7 @@ use uwasa_sim_engine::results::{PoolRun, Run};
 use uwasa_sim_scenario::{Datacenter, Spec};
 
 use super::clients::{ClientRow, RouteRow};
+use super::expectations::Expectation;
 
 /// The metrics that every release has stored.
 pub(crate) const REQUIRED: [&Metric; 8] = [
@@ -50,6 +51,12 @@ pub(crate) struct RunRow {
     pub(super) datacenters: Vec<DatacenterRow>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) routes: Vec<RouteRow>,
+    /// One for each of the root's verdicts. Rows of releases up to 0.1.6 have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) expectations: Vec<Expectation>,
+    /// Says that all seeds share the faults which the scenario leaves to chance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) warning: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -90,12 +97,22 @@ pub(crate) struct QueryRow {
 }
 
 impl RunRow {
-    pub(crate) fn of(spec: &Spec, run: &Run) -> Self {
+    pub(crate) fn of(spec: &Spec, run: Run) -> Self {
         let pools = spec.datacenters.iter().zip(&run.datacenters).filter(|_| spec.wan.is_some());
         let rows = pools
             .map(|(it, run)| DatacenterRow { name: it.name.clone(), pool: PoolRow::of(it, run) });
         let root = PoolRow::of(spec.root(), run.root());
-        Self { root, datacenters: rows.collect(), routes: RouteRow::all(spec, run) }
+        let (datacenters, routes) = (rows.collect(), RouteRow::all(spec, &run));
+        let (expectations, warning) = (Expectation::all(spec, run), spec.shared_draws_warning());
+        Self { root, datacenters, routes, expectations, warning }
+    }
+
+    /// Whether each kind of request succeeded at least once, in every datacenter and on every route; `None`: there are no clients.
+    pub(crate) fn is_answered(&self) -> Option<bool> {
+        let pools = self.datacenters.iter().map(|it| &it.pool).chain([&self.root]);
+        let local = pools.filter_map(|it| it.clients.as_ref()?.is_answered());
+        let remote = self.routes.iter().map(|it| it.failed < it.requests);
+        local.chain(remote).reduce(|one, other| one && other)
     }
 }
 

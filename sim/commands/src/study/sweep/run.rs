@@ -12,7 +12,7 @@ use super::maps::Drawing;
 use super::places::Places;
 use super::plan::Plan;
 use super::row::{Line, RunRow};
-use super::store::Store;
+use super::store::{Completed, Store};
 
 /// The result of a sweep.
 #[derive(Clone, Debug)]
@@ -72,6 +72,15 @@ impl Sweep {
     /// # Errors
     /// [`SweepError`]; whatever is finished stays in the folder, and the next start goes on from there.
     pub fn run(self, jobs: usize, progress: &Progress) -> Result<Done, SweepError> {
+        self.complete(jobs, progress).map(|(done, _)| done)
+    }
+
+    /// The same, and what the terminal shows.
+    pub(crate) fn complete(
+        self,
+        jobs: usize,
+        progress: &Progress,
+    ) -> Result<(Done, Completed), SweepError> {
         let (plan, pending, resumed) = (&self.plan, self.pending(), self.places.len());
         let pool = parallel::pool(jobs)?;
         let (store, places) = (self.store, self.places);
@@ -98,11 +107,11 @@ impl Sweep {
             )]));
         }
         let (mut missed, mut broken) = (0, 0);
-        let table = sink.store.complete(sink.places.lines()?, &self.drawing, |row| {
+        let completed = sink.store.complete(sink.places.lines()?, &self.drawing, |row| {
             missed += usize::from(!row.run.root.held);
             broken += usize::from(row.run.root.broken() > 0);
         })?;
-        Ok(Done { table, units, resumed, missed, broken })
+        Ok((Done { table: completed.table.clone(), units, resumed, missed, broken }, completed))
     }
 }
 
@@ -117,7 +126,7 @@ fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<Stri
     let Some(run) = progress.run(&spec, plan.source.plugin, seed, None).map_err(failed)? else {
         return Ok(None);
     };
-    let line = Line { unit, point: point.values(), seed, run: RunRow::of(&spec, &run) };
+    let line = Line { unit, point: point.values(), seed, run: RunRow::of(&spec, run) };
     serde_json::to_string(&line).map(Some).map_err(|error| {
         SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])
     })

@@ -5,7 +5,7 @@ use std::fmt;
 use uwasa_sim_base::count;
 use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, CONVERGED_AT, FALSE_FAILED, FALSE_FAILURES, Metric,
-    RECOVERY, Unit, walk,
+    QUERY_ACKS, QUERY_RESPONSES, RECOVERY, SPLIT_NOTICED, Unit, walk,
 };
 use uwasa_sim_engine::results::statistic::Sample;
 use uwasa_sim_scenario::Measure;
@@ -17,14 +17,15 @@ pub(super) const HELD: &str = "held";
 pub(super) const BROKEN: &str = "invariants_broken";
 pub(super) const FAILOVER: &str = "writes_again";
 pub(super) const MEMBERS_SEEN: &str = "members_seen";
-pub(super) const ACKS: &str = "acks";
-pub(super) const RESPONSES: &str = "responses";
-const DATAGRAM_RATE: &str = "datagrams_per_node_second";
+const REQUESTS: &str = "requests";
+const ACKS: &str = "acks";
+const RESPONSES: &str = "responses";
+pub(super) const DATAGRAM_RATE: &str = "datagrams_per_node_second";
 /// The number of a zone's figures that are only lower bounds.
 pub(super) const UNRESOLVED: &str = "unresolved";
 
 /// The metrics of a pool, in the three places where they stand among its other figures.
-fn pool_metrics() -> [Vec<&'static Metric>; 3] {
+pub(super) fn pool_metrics() -> [Vec<&'static Metric>; 3] {
     [
         vec![FALSE_FAILED, FALSE_FAILURES, BYTE_RATE],
         vec![CONVERGED_AT],
@@ -36,6 +37,14 @@ fn pool_metrics() -> [Vec<&'static Metric>; 3] {
 pub(super) fn pool_keys() -> Vec<&'static str> {
     let metrics = pool_metrics().into_iter().flatten().map(|it| it.key);
     [HELD, BROKEN, FAILOVER, DATAGRAM_RATE].into_iter().chain(metrics).collect()
+}
+
+/// Whether a larger value of the figure with this key is a better one.
+pub(super) fn is_more_better(key: &str) -> bool {
+    let shares = [QUERY_ACKS.key, QUERY_RESPONSES.key, ACKS, RESPONSES, SPLIT_NOTICED.key];
+    shares.contains(&key)
+        || [HELD, REQUESTS, Measure::FewestInstances.key()].contains(&key)
+        || key.starts_with(MEMBERS_SEEN)
 }
 
 /// The part of a run that a figure belongs to.
@@ -106,11 +115,16 @@ impl Collector {
     /// The figures that every seed has, so that a comparison can pair them.
     pub(crate) fn paired(row: &RunRow) -> Vec<Series> {
         let mut all = Self::default();
-        all.visit(row, |all, pool| {
+        all.add_paired(row);
+        all.series
+    }
+
+    /// Adds the figures of [`Self::paired`].
+    pub(crate) fn add_paired(&mut self, row: &RunRow) {
+        self.visit(row, |all, pool| {
             all.zones(pool);
             all.gossip(pool);
         });
-        all.series
     }
 
     /// Adds every figure of a run.
@@ -216,11 +230,13 @@ impl Collector {
 
     fn route(&mut self, route: &RouteRow) {
         let subject = &Subject::Route(route.name.clone());
-        self.add(subject, "requests", Unit::Count, route.requests as f64);
-        self.add(subject, "failed", Unit::Count, route.failed as f64);
+        self.add(subject, REQUESTS, Unit::Count, route.requests as f64);
+        // Clients that could never send a request have no failures and no outage, but they were not served either.
+        let known = |value: Option<f64>| value.filter(|_| route.requests > 0);
+        self.add(subject, "failed", Unit::Count, known(Some(route.failed as f64)));
         self.add(subject, "slowest_answer", Unit::Seconds, route.slowest_answer_s);
-        self.add(subject, "slowest_failure", Unit::Seconds, route.slowest_failure_s);
-        self.add(subject, "outage", Unit::Duration, route.outage_s);
-        self.add(subject, "recovery", Unit::Seconds, route.recovery_s);
+        self.add(subject, "slowest_failure", Unit::Seconds, known(Some(route.slowest_failure_s)));
+        self.add(subject, "outage", Unit::Duration, known(Some(route.outage_s)));
+        self.add(subject, "recovery", Unit::Seconds, known(route.recovery_s));
     }
 }

@@ -15,6 +15,8 @@ use uwasa_sim_base::{folder, input};
 
 use super::SweepError;
 use super::maps::{Drawing, Map};
+use super::overview::Overview;
+use super::page::{PAGE, page};
 use super::places::{Place, Places};
 use super::plan::{Manifest, SCHEMA};
 use super::row::Line;
@@ -28,6 +30,15 @@ pub const RESULTS: &str = "results.jsonl";
 pub const CSV: &str = "table.csv";
 /// The main figures.
 pub const MARKDOWN: &str = "table.md";
+
+/// What a finished sweep has to show.
+pub(crate) struct Completed {
+    /// The tables of `table.md`, or else its maps if some were asked for.
+    pub(crate) table: String,
+    pub(crate) has_maps: bool,
+    /// `None` for a shard, which has only some of the runs.
+    pub(crate) overview: Option<Overview>,
+}
 
 /// A folder that takes rows.
 #[derive(Debug)]
@@ -117,13 +128,13 @@ impl Store {
     }
 
     /// Writes results and tables of a sweep whose units are all finished: `lines` are their rows in order, and `seen` gets
-    /// each. Returns the maps if there are any, or else the summary table.
+    /// each.
     pub(crate) fn complete(
         mut self,
         lines: impl Iterator<Item = Result<(usize, String), SweepError>>,
         drawing: &Drawing,
         mut seen: impl FnMut(Line),
-    ) -> Result<String, SweepError> {
+    ) -> Result<Completed, SweepError> {
         self.journal = None;
         let (mut results, mut csv) = (Draft::new(&self.dir, RESULTS)?, Draft::new(&self.dir, CSV)?);
         let mut tables = Tables::new(&self.manifest, drawing);
@@ -145,10 +156,13 @@ impl Store {
         markdown.write(&maps)?;
         let table = maps.strip_prefix('\n').map_or(table, str::to_owned);
         let mut drafts = vec![results, csv, markdown];
-        let pictures = super::charts::files(&self.manifest, &tables);
-        for (name, bytes) in
-            pictures.map_err(|it| SweepError::disk(&self.dir, std::io::Error::other(it)))?
-        {
+        let undrawn = |error| SweepError::disk(&self.dir, std::io::Error::other(error));
+        let mut files = super::charts::files(&self.manifest, &tables).map_err(undrawn)?;
+        let is_whole = tables.is_whole();
+        if is_whole {
+            files.push((PAGE.into(), page(&tables.overview).map_err(undrawn)?.into_bytes()));
+        }
+        for (name, bytes) in files {
             let mut draft = Draft::new(&self.dir, &name)?;
             draft.write(bytes)?;
             drafts.push(draft);
@@ -162,7 +176,10 @@ impl Store {
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 Err(SweepError::disk(&self.dir.join(JOURNAL), error))
             }
-            Ok(()) | Err(_) if unknown.is_empty() => Ok(table),
+            Ok(()) | Err(_) if unknown.is_empty() => {
+                let overview = is_whole.then_some(tables.overview);
+                Ok(Completed { table, has_maps: !maps.is_empty(), overview })
+            }
             Ok(()) | Err(_) => Err(SweepError::Input(unknown)),
         }
     }

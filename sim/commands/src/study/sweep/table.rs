@@ -8,7 +8,9 @@ use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_scenario::Measure;
 
 use super::charts::Score;
-use super::grid::Grid;
+use super::goals::Goals;
+use super::grid::{Grid, Shard};
+use super::overview::Overview;
 use super::labels::labelled;
 use super::maps::{Drawing, Map};
 use super::plan::Manifest;
@@ -46,6 +48,8 @@ pub(super) struct Tables<'a> {
     pub(super) maps: Vec<Map>,
     /// The axes as pictures and maps show them.
     pub(super) axes: Grid,
+    goals: Goals,
+    pub(super) overview: Overview,
 }
 
 impl<'a> Tables<'a> {
@@ -63,8 +67,15 @@ impl<'a> Tables<'a> {
             score,
             scores,
             maps,
+            goals: Goals::default(),
+            overview: Overview::new(&manifest.scenario, axes.clone(), manifest.seeds.len()),
             axes,
         }
+    }
+
+    /// Whether it has seen every run of the sweep, which a shard has not.
+    pub(super) fn is_whole(&self) -> bool {
+        self.manifest.shard == Shard::WHOLE && self.scores.len() == self.manifest.grid.len()
     }
 
     /// The first line of the CSV file.
@@ -80,6 +91,8 @@ impl<'a> Tables<'a> {
         let before = if point == self.point { String::new() } else { self.end_point() };
         (self.point, self.runs) = (point, self.runs + 1);
         self.score.add(&line.run.root);
+        self.goals.add(&line.run);
+        self.overview.warning = self.overview.warning.take().or_else(|| line.run.warning.clone());
         self.samples.add_run(&line.run);
         before
     }
@@ -88,6 +101,7 @@ impl<'a> Tables<'a> {
     pub(super) fn end_point(&mut self) -> String {
         let all = std::mem::take(&mut self.samples).series;
         self.add_rows(&all);
+        self.overview.add(std::mem::take(&mut self.goals), &all);
         self.maps.iter_mut().for_each(|it| it.add(&all));
         let own = Vec::from_iter(all.iter().filter(|it| it.name.scope != Scope::Wan));
         for it in columns().filter(|it| DRAWN.contains(&it.key)) {

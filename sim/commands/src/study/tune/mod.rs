@@ -3,15 +3,20 @@
 //! The formulas look at every point of a lattice and leave out what cannot meet the targets. What remains is simulated:
 //! all with one seed, the better half with more, and so on, until one is left that is run until its targets are proven or
 //! the budget is used up. Nothing that is reported comes from a formula unless it says so.
+//!
+//! `for_scenario` takes its goals from a scenario instead. It shares the rounds, the files and the page.
 
 mod bounds;
+pub(crate) mod for_scenario;
 mod output;
 mod page;
 mod pareto;
+mod rounds;
 mod space;
 mod trial;
 mod wish;
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::path::Path;
@@ -20,9 +25,10 @@ use serde::Serialize;
 use thiserror::Error;
 use uwasa_core::collections::Order as _;
 
+use self::rounds::{Contest, halve};
 use crate::study::sweep::PoolRow;
-use uwasa_sim_base::{parallel, trimmed};
-use uwasa_sim_engine::results::metric_table::RECOVERY;
+use uwasa_sim_base::{count, counted, parallel, trimmed};
+use uwasa_sim_engine::results::metric_table::{FLAPS, RECOVERY};
 use uwasa_sim_engine::results::outcome::Quantiles;
 use uwasa_sim_engine::results::statistic::Sample;
 use uwasa_sim_engine::run::runner::{Progress, RunError};
@@ -127,9 +133,9 @@ pub enum TuneError {
     Threads(#[from] rayon::ThreadPoolBuildError),
 }
 
-/// Settings in the first round, and how the rounds go on: seeds more for each, how many stay.
+/// Settings in the first round, and for each later round how many stay and how many more seeds they get.
 const FIRST_ROUND: usize = 28;
-const ROUNDS: [(usize, usize); 4] = [(1, 10), (2, 6), (4, 3), (8, 3)];
+const ROUNDS: [(usize, usize); 3] = [(10, 2), (6, 4), (3, 8)];
 /// Settings of which variants are tried after the first round.
 const VARIED: usize = 2;
 /// Seeds at a time for the one that is to be proven.
@@ -140,28 +146,29 @@ const PROOF_STEP: usize = 8;
 /// # Errors
 /// [`TuneError`].
 pub fn search(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Searched, TuneError> {
-    let pool = parallel::pool(jobs)?;
+    search_and_warn(ask, jobs, progress).map(|(searched, _)| searched)
+}
+
+/// The same, with a warning if the best settings let paused nodes be declared failed. No target counts those verdicts.
+pub(crate) fn search_and_warn(
+    ask: &Ask,
+    jobs: usize,
+    progress: &Progress,
+) -> Result<(Searched, Option<String>), TuneError> {
     let chosen = space::candidates(ask, FIRST_ROUND);
-    let mut search =
-        Search { ask, pool, progress, tried: Vec::new(), recovery: BTreeMap::new(), runs: 0 };
-    search.tried.extend(chosen.into_iter().map(untried));
+    let mut search = Search::new(ask, chosen.into_iter().map(untried).collect(), jobs, progress)?;
     let mut alive: Vec<usize> = (0..search.tried.len()).collect();
-    for (round, (seeds, keep)) in ROUNDS.into_iter().enumerate() {
-        search.run(&alive, seeds)?;
-        if round == 0 {
-            alive = search.ranked(alive);
-            let best: Vec<Setting> =
-                alive.iter().take(VARIED).map(|at| search.tried[*at].setting.clone()).collect();
-            let first = search.tried.len();
-            let variants = best.iter().flat_map(|setting| space::variants(ask, setting));
-            search.tried.extend(variants.map(untried));
-            let added: Vec<usize> = (first..search.tried.len()).collect();
-            search.run(&added, seeds)?;
-            alive.extend(added);
-        }
-        alive = search.ranked(alive);
-        alive.truncate(keep);
-    }
+    search.run(&alive, 1)?;
+    alive = search.ranked(alive);
+    let best: Vec<Setting> =
+        alive.iter().take(VARIED).map(|at| search.tried[*at].setting.clone()).collect();
+    let first = search.tried.len();
+    let variants = best.iter().flat_map(|setting| space::variants(ask, setting));
+    search.tried.extend(variants.map(untried));
+    let added: Vec<usize> = (first..search.tried.len()).collect();
+    search.run(&added, 1)?;
+    alive.extend(added);
+    alive = halve(&mut search, alive, &ROUNDS)?;
     loop {
         alive = search.ranked(alive);
         let Some(&best) = alive.first() else { break };
@@ -175,6 +182,7 @@ pub fn search(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Searched, T
     // What ran with many seeds stands before what was dropped after one lucky one.
     let (last, dropped): (Vec<usize>, Vec<usize>) =
         order.into_iter().partition(|at| alive.contains(at));
+    let warning = last.first().and_then(|best| search.evictions(*best));
     let Search { mut tried, mut recovery, runs, .. } = search;
     let objectives: Vec<[f64; 3]> = tried.iter().map(|it| objectives(&it.trial)).collect();
     for (it, undominated) in tried.iter_mut().zip(pareto(&objectives)) {
@@ -184,7 +192,8 @@ pub fn search(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Searched, T
     let tried = order.iter().map(|at| tried[*at].clone()).collect();
     let times = order.iter().map(|at| Quantiles::of(recovery.remove(at).unwrap_or_default()));
     let whole_again_s = times.collect();
-    Ok(Searched { tuned: Tuned { tried, looked_at: space::looked_at(ask), runs }, whole_again_s })
+    let tuned = Tuned { tried, looked_at: space::looked_at(ask), runs };
+    Ok((Searched { tuned, whole_again_s }, warning))
 }
 
 /// Runs that tell how fast the default settings are.
@@ -200,13 +209,11 @@ pub fn default_detection(
     jobs: usize,
     progress: &Progress,
 ) -> Result<(Option<f64>, usize), TuneError> {
-    let pool = parallel::pool(jobs)?;
     // Without a target that names a time, crashes are looked at for long enough.
     let ask = Ask { wants: Vec::new(), ..ask.clone() };
     let guess = Guess::new(&ask, &Setting::LAN);
     let tried = vec![untried((Setting::LAN, guess))];
-    let mut search =
-        Search { ask: &ask, pool, progress, tried, recovery: BTreeMap::new(), runs: 0 };
+    let mut search = Search::new(&ask, tried, jobs, progress)?;
     search.run(&[0], DEFAULT_RUNS)?;
     let trial = &search.tried[0].trial;
     Ok((trial.detect_p95().filter(|_| trial.runs > 0), search.runs))
@@ -223,12 +230,42 @@ struct Search<'a> {
     tried: Vec<Tried>,
     /// Of each that ran, seconds from the last crash of each run until the cluster had converged.
     recovery: BTreeMap<usize, Vec<Option<f64>>>,
+    /// Of each that ran, how often a live node was declared failed and came back, all runs together.
+    flaps: BTreeMap<usize, usize>,
     runs: usize,
 }
 
-impl Search<'_> {
-    /// Runs each of these settings with so many more seeds, as far as seeds and budget go; returns how many runs that
-    /// were.
+impl<'a> Search<'a> {
+    fn new(
+        ask: &'a Ask,
+        tried: Vec<Tried>,
+        jobs: usize,
+        progress: &'a Progress,
+    ) -> Result<Self, TuneError> {
+        let (recovery, flaps) = Default::default();
+        Ok(Self { ask, pool: parallel::pool(jobs)?, progress, tried, recovery, flaps, runs: 0 })
+    }
+
+    /// The flaps per node and hour with these settings, if nodes pause.
+    fn flap_rate(&self, at: usize) -> f64 {
+        let flaps = self.flaps.get(&at).filter(|_| self.ask.pauses.is_some());
+        3_600.0 * count(*flaps.unwrap_or(&0)) / self.tried[at].trial.node_seconds.max(1.0)
+    }
+
+    /// Says how often paused nodes were declared failed with these settings; `None`: never.
+    fn evictions(&self, at: usize) -> Option<String> {
+        let rate = Some(self.flap_rate(at)).filter(|it| *it > 0.0)?;
+        Some(format!(
+            "With these settings, paused nodes are declared failed and come back: {} in {}, or {} per node-hour. They do not \
+             count as false positives. To keep paused nodes listed, allow a detection time above the longest pause.",
+            counted(self.flaps[&at], "flap"),
+            counted(self.tried[at].trial.runs, "run"),
+            trimmed(rate, 2)
+        ))
+    }
+}
+
+impl Contest for Search<'_> {
     fn run(&mut self, which: &[usize], seeds: usize) -> Result<usize, TuneError> {
         let mut units: Vec<(usize, u64)> = Vec::new();
         for step in 0..seeds {
@@ -251,6 +288,7 @@ impl Search<'_> {
             // A run that was given up says nothing.
             let Some((at, row)) = one? else { continue };
             self.tried[at].trial.add_run(&row);
+            *self.flaps.entry(at).or_default() += row.values.count(FLAPS);
             let applies = row.values.sample(RECOVERY) != Sample::Absent;
             self.recovery.entry(at).or_default().extend(applies.then(|| row.values.get(RECOVERY)));
             self.runs += 1;
@@ -258,21 +296,18 @@ impl Search<'_> {
         Ok(self.runs - before)
     }
 
-    /// These settings, best first: nearest to the targets, then the fewest false failures by the formulas, then the fewest
-    /// bytes. Those without a run are last.
+    /// The best are nearest to the targets, then have the fewest flaps of paused nodes, the fewest false failures by the
+    /// formulas, and the fewest bytes. Those without a run are last.
     fn ranked(&self, mut which: Vec<usize>) -> Vec<usize> {
         let key = |at: usize| {
             let it = &self.tried[at];
             let distance =
                 if it.trial.runs == 0 { f64::INFINITY } else { it.trial.distance(self.ask) };
-            (distance, it.guess.false_failure_rate, it.trial.bytes_mean())
+            [distance, self.flap_rate(at), it.guess.false_failure_rate, it.trial.bytes_mean()]
         };
         which.order_by(|left, right| {
-            let (left, right) = (key(*left), key(*right));
-            left.0
-                .total_cmp(&right.0)
-                .then(left.1.total_cmp(&right.1))
-                .then(left.2.total_cmp(&right.2))
+            let pairs = key(*left).into_iter().zip(key(*right));
+            pairs.fold(Ordering::Equal, |order, (left, right)| order.then(left.total_cmp(&right)))
         });
         which
     }

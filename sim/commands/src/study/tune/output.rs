@@ -9,7 +9,15 @@ use super::page::page;
 use super::pareto::picture;
 use super::trial::{Answer, WEEK, scenario};
 use super::{Ask, Tried, Tuned, poisson_upper};
+use crate::study::sweep::page::PAGE;
 use serde::Serialize;
+
+pub(crate) const SCENARIO: &str = "tuned.toml";
+pub(crate) const AGENT: &str = "agent.json";
+pub(super) const DOCUMENT: &str = "tune.json";
+const PICTURE: &str = "pareto.svg";
+/// The files that not every search writes. Those of an earlier search must not stay beside a new result.
+pub(super) const OPTIONAL: [&str; 3] = [SCENARIO, AGENT, PICTURE];
 
 /// Seeds of the scenario that confirms.
 const FRESH: u64 = 30;
@@ -78,25 +86,27 @@ struct Document<'a> {
     tried: Vec<JsonTried<'a>>,
 }
 
-/// Writes `tuned.toml`, `agent.json`, `tune.json`, `pareto.svg` and `report.html` to `out`. `remarks` follow the verdict.
+/// Writes `tuned.toml`, `agent.json`, `tune.json`, `pareto.svg` and `report.html` to `out`. `remarks` follow the verdict,
+/// and `warnings` stand out below it.
 pub fn write_with(
     ask: &Ask,
     tuned: &Tuned,
     whole_again_s: &[Quantiles],
     remarks: &[String],
+    warnings: &[String],
     out: &Path,
 ) -> Result<Vec<PathBuf>, WriteError> {
     let mut files = Vec::new();
     if let Some(best) = tuned.tried.first() {
         let text = scenario(ask, &best.setting, &fresh_seeds(ask));
-        files.push(("tuned.toml".to_owned(), text.into_bytes()));
-        files.push(("agent.json".to_owned(), format!("{}\n", best.setting.agent()).into_bytes()));
+        files.push((SCENARIO.to_owned(), text.into_bytes()));
+        files.push((AGENT.to_owned(), format!("{}\n", best.setting.agent()).into_bytes()));
     }
-    files.push(("tune.json".into(), document(ask, tuned, whole_again_s).into_bytes()));
-    files.push(("pareto.svg".into(), picture(ask, tuned).into_bytes()));
-    let html = page(ask, tuned, whole_again_s.first(), remarks);
-    files.push(("report.html".into(), html.into_bytes()));
-    folder::exchange(out, &files, &|name| name == "tuned.toml" || name == "agent.json")
+    files.push((DOCUMENT.into(), document(ask, tuned, whole_again_s).into_bytes()));
+    files.push((PICTURE.into(), picture(ask, tuned).into_bytes()));
+    let html = page(ask, tuned, whole_again_s.first(), remarks, warnings);
+    files.push((PAGE.into(), html.into_bytes()));
+    folder::exchange(out, &files, &|name| OPTIONAL.contains(&name))
 }
 
 fn one<'a>(ask: &Ask, tried: &'a Tried, whole_again_s: Option<&'a Quantiles>) -> JsonTried<'a> {

@@ -5,9 +5,15 @@ use uwasa_sim_engine::results::outcome::{Quantiles, figure};
 use uwasa_sim_report::Page;
 
 use super::pareto::picture;
-use super::{Ask, Setting, Standing, Tried, Tuned, fresh_seeds, scenario};
+use super::{Answer, Ask, Setting, Standing, Tried, Tuned, fresh_seeds, scenario};
+use crate::study::sweep::plots::STYLE;
 
-const STYLE: &str = include_str!("../../../assets/tune.css");
+/// One goal on the first screen.
+pub(super) struct Card {
+    pub(super) answer: Answer,
+    /// A second line below what was measured.
+    pub(super) note: Option<String>,
+}
 
 /// The whole page. `whole_again_s` is of the best settings.
 pub(super) fn page(
@@ -15,17 +21,20 @@ pub(super) fn page(
     tuned: &Tuned,
     whole_again_s: Option<&Quantiles>,
     remarks: &[String],
+    warnings: &[String],
 ) -> String {
     let nodes = thousands(ask.nodes.into(), 0);
     let title = format!("Settings for {nodes} nodes at {} % loss", ask.loss_percent());
-    let mut page = Page::new(&title, STYLE);
-    page.element("h1", &title);
     let Some(best) = tuned.tried.first().filter(|it| it.trial.runs > 0) else {
+        let mut page = Page::new(&title, STYLE);
+        page.element("h1", &title);
         page.element("p class=\"none\"", "No run finished, so there are no results.");
         return page.finish();
     };
-    page.raw("<header>\n");
-    answers(&mut page, ask, best, remarks);
+    let answers = best.trial.answers(ask);
+    let worst = answers.iter().map(|it| it.standing).max().unwrap_or(Standing::Met);
+    let cards = Vec::from_iter(answers.into_iter().map(|answer| Card { answer, note: None }));
+    let mut page = begin(&title, (worst, worst.verdict().into()), remarks, warnings, &cards);
     page.raw("<div class=\"beside\">\n<div>\n");
     page.element("h2", "Configuration for your agents");
     page.element("pre", &best.setting.agent());
@@ -46,15 +55,24 @@ pub(super) fn page(
     page.finish()
 }
 
-fn answers(page: &mut Page, ask: &Ask, best: &Tried, remarks: &[String]) {
+/// Begins the page of any search, up to the goals. The caller adds the configuration, and closes the `header`.
+pub(super) fn begin(
+    title: &str,
+    (standing, verdict): (Standing, String),
+    remarks: &[String],
+    warnings: &[String],
+    cards: &[Card],
+) -> Page {
     let class = |standing| if standing == Standing::Met { "pass" } else { "miss" };
-    let answers = best.trial.answers(ask);
-    let worst = answers.iter().map(|it| it.standing).max().unwrap_or(Standing::Met);
-    page.raw("<p class=\"status\">");
-    page.element(&format!("span class=\"verdict {}\"", class(worst)), worst.verdict());
+    let mut page = Page::new(title, STYLE);
+    page.element("h1", title);
+    page.raw("<header>\n<p class=\"status\">");
+    page.element(&format!("span class=\"verdict {}\"", class(standing)), &verdict);
     remarks.iter().for_each(|remark| page.element("span", &remark.replace('`', "")));
-    page.raw("</p>\n<ul class=\"answers\">\n");
-    for answer in answers {
+    page.raw("</p>\n");
+    warnings.iter().for_each(|warning| page.element("p class=\"warning miss\"", warning));
+    page.raw("<ul class=\"answers\">\n");
+    for Card { answer, note } in cards {
         page.raw("<li>");
         page.element(
             &format!("b class=\"tag {}\"", class(answer.standing)),
@@ -62,9 +80,11 @@ fn answers(page: &mut Page, ask: &Ask, best: &Tried, remarks: &[String]) {
         );
         page.element("span", &answer.wish);
         page.element("small", &answer.measured);
+        note.iter().for_each(|note| page.element("small", note));
         page.raw("</li>\n");
     }
     page.raw("</ul>\n");
+    page
 }
 
 /// What comes with the settings, whether there was a target about it or not.

@@ -1,0 +1,123 @@
+//! The answer of a comparison, which its page and the terminal share: where the expectations hold, and what differs most.
+
+use super::{Comparison, Metric, PAIRS_WANTED};
+use crate::study::sweep::{
+    Collector, Figure, Finding, Goal, Goals, Name, RunRow, Series, Verdicts, varying,
+};
+
+pub(crate) const LETTERS: [&str; 2] = ["A", "B"];
+/// The most figures that are shown beside those of the expectations.
+const DIFFERING_MAX: usize = 6;
+
+/// The runs of one side.
+pub(crate) struct Side {
+    /// Its file and its changes.
+    pub(crate) name: String,
+    pub(super) goals: Goals,
+    /// The figures of each run.
+    runs: Vec<Vec<Series>>,
+}
+
+impl Side {
+    pub(crate) fn new(name: String) -> Self {
+        Self { name, goals: Goals::default(), runs: Vec::new() }
+    }
+
+    pub(crate) fn add(&mut self, row: &RunRow) {
+        self.goals.add(row);
+        self.runs.push(Collector::paired(row));
+    }
+
+    /// One sample of each figure for each seed, as the comparison pairs them.
+    pub(super) fn series(&self) -> Vec<Series> {
+        super::per_seed(&self.runs)
+    }
+}
+
+/// Two sides over the same seeds.
+pub(crate) struct Compared {
+    pub(crate) sides: [Side; 2],
+    pub(crate) seeds: Vec<u64>,
+    pub(crate) comparison: Comparison,
+    /// What the scenarios warn of.
+    pub(crate) warning: Option<String>,
+}
+
+impl Compared {
+    pub(crate) fn new(sides: [Side; 2], seeds: Vec<u64>, warning: Option<String>) -> Self {
+        Self { comparison: Comparison::of(&sides[0].runs, &sides[1].runs), sides, seeds, warning }
+    }
+
+    /// The sentences that answer the comparison.
+    pub(crate) fn findings(&self) -> Vec<Finding> {
+        let mut verdicts = Verdicts::default();
+        self.sides.iter().for_each(|it| verdicts.add(&it.goals));
+        let place = |holds: &[bool]| match holds {
+            [true, true] => "with both A and B".into(),
+            [true, false] => "with A, but not with B".into(),
+            [false, true] => "with B, but not with A".into(),
+            _ => "with neither A nor B".into(),
+        };
+        verdicts.findings(&place)
+    }
+
+    /// The largest difference in one sentence.
+    pub(crate) fn remark(&self) -> String {
+        let Some((name, metric)) = self.differing().into_iter().next() else {
+            return "No other figure differs by more than chance.".into();
+        };
+        let [a, b] = self.medians(name, metric);
+        format!("{} differs most: {a} with A, and {b} with B.", name.short())
+    }
+
+    /// The medians of a figure with their unit.
+    pub(crate) fn medians(&self, name: &Name, metric: &Metric) -> [String; 2] {
+        let mut all = self.sides[0].runs.iter().flatten();
+        let Some(unit) = all.find(|it| it.name == *name).map(|it| it.unit) else {
+            return Default::default();
+        };
+        [&metric.a, &metric.b]
+            .map(|it| Figure { name: name.clone(), unit, quantiles: it.clone() }.median())
+    }
+
+    /// The expectations of both sides, paired by their words. Those that a side misses come first.
+    pub(crate) fn expectations(&self) -> Vec<[Option<&Goal>; 2]> {
+        let mut pairs = Vec::from_iter(self.sides[0].goals.expectations().map(|it| [Some(it), None]));
+        for goal in self.sides[1].goals.expectations() {
+            let is_open = |[a, b]: &&mut [Option<&Goal>; 2]| {
+                b.is_none() && a.is_some_and(|it| it.words == goal.words)
+            };
+            match pairs.iter_mut().find(is_open) {
+                Some(pair) => pair[1] = Some(goal),
+                None => pairs.push([None, Some(goal)]),
+            }
+        }
+        let (met, missed): (Vec<_>, Vec<_>) =
+            pairs.into_iter().partition(|pair| pair.iter().flatten().all(|it| it.is_met()));
+        [missed, met].concat()
+    }
+
+    /// The figures that differ by more than chance: the largest differences, or else a few small ones.
+    pub(crate) fn differing(&self) -> Vec<(&Name, &Metric)> {
+        let [a, b] = self.sides.each_ref().map(|it| Figure::all(&it.series()));
+        let Comparison { names, metrics, .. } = &self.comparison;
+        let all = names.iter().zip(metrics).filter(|it| it.1.differs());
+        let all = Vec::from_iter(all.filter(|it| Figure::find(&a, it.0).is_some()));
+        let keep = |mut figures: Vec<Figure>| {
+            figures.retain(|figure| all.iter().any(|it| *it.0 == figure.name));
+            figures
+        };
+        let (a, b) = (keep(a), keep(b));
+        let largest = varying(&[(&self.sides[0].goals, &a), (&self.sides[1].goals, &b)], DIFFERING_MAX);
+        if largest.is_empty() {
+            return all.into_iter().take(DIFFERING_MAX / 2).collect();
+        }
+        largest.iter().filter_map(|name| all.iter().find(|it| it.0 == name).copied()).collect()
+    }
+
+    /// Warns that there are too few seeds.
+    pub(crate) fn caveat(&self) -> Option<String> {
+        (self.seeds.len() < PAIRS_WANTED)
+            .then(|| format!("fewer than {PAIRS_WANTED} seeds: the confidence intervals are too narrow"))
+    }
+}

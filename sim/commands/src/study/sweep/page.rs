@@ -1,0 +1,106 @@
+//! `report.html` of a sweep: where the expectations hold, the charts of their figures, and the figures that vary most.
+
+use uwasa_sim_base::{count, counted};
+use uwasa_sim_report::plot::Shade;
+use uwasa_sim_report::{Page, ReportError};
+
+use super::figures::Figure;
+use super::goals::{Goal, Kind};
+use super::maps::Map;
+use super::findings::Finding;
+use super::overview::{Overview, POINTS_MAX};
+use super::plots::{Chart, STYLE, section};
+use super::series::Name;
+
+/// The name of the page in the directory of a study.
+pub(crate) const PAGE: &str = "report.html";
+/// What the words in the column `result` mean.
+const RESULTS: &str = "PASS: everything holds. MISS: an expectation is missed. DOWN: in some seed, no request of some kind \
+    succeeded. FAIL: an invariant is violated. The other figures are medians over the seeds; table.csv has all of them.";
+
+/// Begins the page of a study with its title and its answer.
+pub(crate) fn begin(title: &str, findings: &[Finding]) -> Page {
+    let mut page = Page::new(title, STYLE);
+    page.element("h1", title);
+    for Finding { is_good, text } in findings {
+        let class = if *is_good { "pass" } else { "miss" };
+        page.element(&format!("p class=\"finding {class}\""), text);
+    }
+    page
+}
+
+pub(super) fn page(sweep: &Overview) -> Result<String, ReportError> {
+    let (points, seeds) = (counted(sweep.axes.len(), "point"), counted(sweep.seeds, "seed"));
+    let title = format!("Sweep of {}: {points} with {seeds} each", sweep.scenario);
+    let mut page = begin(&title, &sweep.findings());
+    sweep.remark().iter().for_each(|it| page.element("p class=\"remark\"", it));
+    sweep.warning.iter().for_each(|it| page.element("p class=\"warning miss\"", it));
+    if sweep.points.is_empty() {
+        let most = counted(POINTS_MAX, "point");
+        page.element("p", &format!("A grid of more than {most} has no charts here: see table.csv."));
+        return Ok(page.finish());
+    }
+    let (goals, varying) = (sweep.expectations(), sweep.varying());
+    let titles =
+        Vec::from_iter((1..).zip(&goals).map(|(n, it)| format!("[{n}] {}", sweep.words(it))));
+    let charts = goals.iter().zip(&titles).filter_map(|(it, title)| of_goal(sweep, it.kind, title));
+    section(&mut page, "Expectations", &Vec::from_iter(charts))?;
+    let charts = varying.iter().filter_map(|it| of_figure(sweep, it));
+    section(&mut page, "Figures that vary most", &Vec::from_iter(charts))?;
+    page.fold("All points", &points, true, |page| {
+        let mut rows = sweep.table(&goals, &varying);
+        let head = rows.remove(0);
+        let numbers = sweep.axes.0.len() + 1;
+        let mark = |(at, it)| format!("{}{it}", if at < numbers { " " } else { "#" });
+        let head = Vec::from_iter(head.iter().enumerate().map(mark));
+        page.table(&Vec::from_iter(head.iter().map(String::as_str)), &rows);
+        titles.iter().for_each(|it| page.element("p class=\"legend\"", it));
+        page.element("p class=\"legend\"", RESULTS);
+    });
+    Ok(page.finish())
+}
+
+/// `None`: a single point has nothing to draw for an expectation without a figure.
+fn of_goal(sweep: &Overview, kind: Kind, title: &str) -> Option<Chart> {
+    let goals = Vec::from_iter(sweep.points.iter().map(|it| it.goals.get(kind)));
+    let limits = goals.iter().flatten().find_map(|it| it.limits);
+    Some(match (&sweep.axes.0[..], limits) {
+        ([], _) => {
+            let samples = &goals[0]?.samples[..];
+            Chart::over_seeds(title, limits?.unit, limits, &[("the scenario", samples)])
+        }
+        ([axis], Some(limits)) => {
+            let point = |it: &Option<&Goal>| {
+                it.filter(|it| it.limits.is_some()).map(|it| (it.quantiles(), it.limits))
+            };
+            Chart::along(title, axis, limits.unit, &Vec::from_iter(goals.iter().map(point)))
+        }
+        ([axis], None) => {
+            let percent = |it: &Option<&Goal>| it.map(|it| 100.0 * count(it.held) / count(it.runs));
+            Chart::shares(title, axis, &Vec::from_iter(goals.iter().map(percent)))
+        }
+        _ => {
+            let caption = "The seeds that met it, and the worst figure. Blue: it holds; darker: more seeds miss it.";
+            Chart::map(title, caption, &sweep.axes, goals.into_iter().map(cell).collect())
+        }
+    })
+}
+
+fn cell(goal: Option<&Goal>) -> (Shade, [String; 2]) {
+    let Some(goal) = goal else { return (Shade::Absent, ["-".into(), String::new()]) };
+    let missed = Shade::Graded(count(goal.misses()) / count(goal.runs));
+    let worst = goal.median_and_worst().map(|[_, worst]| worst).unwrap_or_default();
+    let shade = if goal.is_met() { Shade::Perfect } else { missed };
+    (shade, [format!("{} of {}", goal.held, goal.runs), worst])
+}
+
+fn of_figure(sweep: &Overview, name: &Name) -> Option<Chart> {
+    let own = Vec::from_iter(sweep.points.iter().map(|it| Figure::find(&it.figures, name)));
+    let (title, unit) = (name.title(), own.iter().flatten().next()?.unit);
+    let [axis] = &sweep.axes.0[..] else {
+        let caption = "Each cell shows its worst seed. Darker: worse; purple: never.";
+        return Some(Chart::map(&title, caption, &sweep.axes, Map::of(name, &own).heat()));
+    };
+    let points = Vec::from_iter(own.iter().map(|it| it.map(|it| (it.quantiles.clone(), None))));
+    Some(Chart::along(&title, axis, unit, &points))
+}

@@ -1,0 +1,218 @@
+//! The result of a search in words, for the terminal, the page and JSON.
+
+use uwasa_sim_base::counted;
+
+use super::super::{Answer, Standing};
+use super::agent::Configuration;
+use super::search::{Candidate, Found, Seen, representatives};
+use super::Question;
+use crate::study::sweep::{Figure, Goal, Kind, Name, varying};
+
+/// The most candidates that are shown if none passes.
+const NEAREST_MAX: usize = 4;
+/// The most figures that are shown as side effects.
+const EFFECTS_MAX: usize = 3;
+
+/// A question with what the search has found. At least one run has finished.
+pub(crate) struct Tuning<'a> {
+    pub(crate) question: &'a Question,
+    pub(crate) found: Found,
+    /// What else the user should know about the search.
+    pub(crate) remarks: Vec<String>,
+}
+
+/// A figure that no expectation bounds, and that the chosen settings change.
+pub(crate) struct Effect {
+    pub(crate) name: Name,
+    pub(crate) before: String,
+    pub(crate) after: String,
+}
+
+impl Tuning<'_> {
+    pub(super) fn own(&self) -> &Candidate {
+        &self.found.candidates[0]
+    }
+
+    /// The chosen candidate, or else the nearest.
+    pub(super) fn best(&self) -> &Candidate {
+        &self.found.candidates[self.found.chosen.unwrap_or_else(|| self.found.ranking[0])]
+    }
+
+    /// The runs by which the best candidate is judged: those of its confirmation, if it has had one.
+    pub(super) fn evidence(&self) -> &Seen {
+        self.best().confirmation.as_ref().unwrap_or(&self.best().seen)
+    }
+
+    fn confirmed(&self) -> usize {
+        self.best().confirmation.as_ref().map_or(0, |it| it.seeds.len())
+    }
+
+    pub(crate) fn standing(&self) -> Standing {
+        match self.found.chosen {
+            None => Standing::Missed,
+            Some(_) if self.confirmed() < self.question.confirmations => Standing::Unproven,
+            Some(_) => Standing::Met,
+        }
+    }
+
+    /// Each setting that the best candidate changes: its key, the scenario's value and the new one.
+    pub(crate) fn changes(&self) -> Vec<[&str; 3]> {
+        let changes = self.question.space.changes(&self.best().choice);
+        changes.map(|(knob, value)| [&knob.key, &knob.values[knob.own], value]).collect()
+    }
+
+    /// The answer in one sentence.
+    pub(crate) fn verdict(&self) -> String {
+        let (changes, seeds) = (self.changes().len(), counted(self.confirmed(), "fresh seed"));
+        let subject = match changes {
+            0 => "The scenario's own settings meet every expectation".to_owned(),
+            _ => format!("With {}, every expectation is met", counted(changes, "change")),
+        };
+        match self.standing() {
+            Standing::Met => format!("{subject}, confirmed on {seeds}"),
+            Standing::Unproven => format!(
+                "{subject} so far, but only {} of {} have run",
+                self.confirmed(),
+                counted(self.question.confirmations, "fresh seed")
+            ),
+            Standing::Missed => "No tested settings meet every expectation".into(),
+        }
+    }
+
+    /// What to do about a search that its budget has ended.
+    pub(crate) fn advice(&self) -> Option<String> {
+        let budget = counted(self.question.budget, "run");
+        let remedy = match self.standing() {
+            Standing::Unproven => "raise --budget, or lower --confirm",
+            Standing::Missed => "raise --budget, or name fewer settings with --vary",
+            Standing::Met => return None,
+        };
+        self.found.is_cut_short.then(|| format!("The budget of {budget} ended the search: {remedy}."))
+    }
+
+    /// The goals that people read about: all expectations, and any other goal that the best or the scenario's own settings miss.
+    pub(super) fn goals(&self) -> Vec<&Goal> {
+        let is_shown = |it: &&Goal| {
+            matches!(it.kind, Kind::Expectation(_))
+                || !it.is_met()
+                || self.own().missed().contains(&it.kind)
+        };
+        self.evidence().goals.0.iter().filter(is_shown).collect()
+    }
+
+    /// The verdict on each goal, and what the scenario's own settings gave if the best ones are others.
+    pub(crate) fn answers(&self) -> Vec<(Answer, Option<&Goal>)> {
+        let if_met = if self.standing() == Standing::Unproven { Standing::Unproven } else { Standing::Met };
+        let answer = |goal: &Goal| {
+            let standing = if goal.is_met() { if_met } else { Standing::Missed };
+            let own = self.own().seen.goals.get(goal.kind).filter(|_| !self.changes().is_empty());
+            let answer = Answer { wish: goal.words.clone(), standing, measured: goal.measured() };
+            (answer, own)
+        };
+        self.goals().into_iter().map(answer).collect()
+    }
+
+    /// The price of the changes: the other figures that they move most.
+    pub(crate) fn effects(&self) -> Vec<Effect> {
+        let sides = [&self.own().seen, self.evidence()];
+        let [before, after] = sides.map(|it| Figure::all(&it.figures.series));
+        let names = varying(&[(&sides[0].goals, &before), (&sides[1].goals, &after)], EFFECTS_MAX);
+        let effect = |name: Name| {
+            let (before, after) = (Figure::find(&before, &name)?, Figure::find(&after, &name)?);
+            Some(Effect { before: before.median(), after: after.median(), name })
+        };
+        let is_changed = self.found.chosen.is_some() && !self.changes().is_empty();
+        names.into_iter().filter(|_| is_changed).filter_map(effect).collect()
+    }
+
+    /// The agents' settings with the changes; `None` if no candidate passes, so that nobody deploys one that fails.
+    pub(crate) fn configuration(&self) -> Option<Configuration> {
+        self.found.chosen?;
+        let mut configuration = self.question.configuration.clone();
+        self.changes().iter().for_each(|[key, _, value]| configuration.set(key, value));
+        Some(configuration)
+    }
+
+    /// Names the simulated settings that the agent's file cannot express.
+    pub(crate) fn caveat(&self) -> Option<String> {
+        let configuration = self.configuration()?;
+        let (_, lacking) = configuration.file();
+        (!lacking.is_empty()).then(|| {
+            format!(
+                "The result also rests on {}, which the configuration of {} cannot express.",
+                lacking.join(", "),
+                configuration.agent.name()
+            )
+        })
+    }
+
+    /// The smallest sets of goals that no candidate meets together: single goals, or else pairs, or else all that the nearest miss.
+    pub(super) fn conflicts(&self) -> Vec<Vec<&Goal>> {
+        if self.found.chosen.is_some() {
+            return Vec::new();
+        }
+        let missed = Vec::from_iter(self.nearest_all().map(Candidate::missed));
+        let is_reached = |goals: &[&Goal]| {
+            missed.iter().any(|missed| goals.iter().all(|it| !missed.contains(&it.kind)))
+        };
+        let all = &self.evidence().goals.0;
+        let (alone, others): (Vec<_>, Vec<_>) = all.iter().partition(|it| !is_reached(&[it]));
+        let mut conflicts = Vec::from_iter(alone.into_iter().map(|it| vec![it]));
+        for (at, one) in others.iter().enumerate() {
+            let pairs = others[at + 1..].iter().map(|other| vec![*one, *other]);
+            conflicts.extend(pairs.filter(|it| !is_reached(it)));
+        }
+        if conflicts.is_empty() {
+            conflicts.push(all.iter().filter(|it| missed.iter().flatten().any(|kind| *kind == it.kind)).collect());
+        }
+        conflicts.retain(|it| !it.is_empty());
+        conflicts
+    }
+
+    /// A sentence for each conflict.
+    pub(crate) fn conflict_words(&self) -> Vec<String> {
+        let sentence = |goals: Vec<&Goal>| match &goals[..] {
+            [only] => format!("No tested settings meet this one: {}.", only.words),
+            _ => format!(
+                "These conflict; each can be met, but not together: {}.",
+                Vec::from_iter(goals.iter().map(|it| it.words.as_str())).join("; and ")
+            ),
+        };
+        self.conflicts().into_iter().map(sentence).collect()
+    }
+
+    fn nearest_all(&self) -> impl Iterator<Item = &Candidate> {
+        let Found { candidates, ranking, .. } = &self.found;
+        representatives(candidates, ranking).into_iter().map(|at| &candidates[at])
+    }
+
+    /// If nothing passes, the nearest candidates that miss different goals: their changes, and each goal that they miss.
+    pub(crate) fn nearest(&self) -> Vec<(String, Vec<String>)> {
+        let describe = |it: &Candidate| {
+            let goals = it.confirmation.as_ref().unwrap_or(&it.seen).goals.0.iter();
+            let missed = goals.filter(|it| !it.is_met());
+            (self.named(it), missed.map(|it| format!("{}: {}", it.words, it.measured())).collect())
+        };
+        let all = self.nearest_all().filter(|_| self.found.chosen.is_none());
+        all.take(NEAREST_MAX).map(describe).collect()
+    }
+
+    /// A candidate's changes: `config.suspicion_mult=6, config.probe_interval=5s`.
+    pub(super) fn named(&self, candidate: &Candidate) -> String {
+        let changes = self.question.space.changes(&candidate.choice);
+        match Vec::from_iter(changes.map(|(knob, value)| format!("{}={value}", knob.key))).join(", ") {
+            changes if changes.is_empty() => "the scenario's own settings".into(),
+            changes => changes,
+        }
+    }
+
+    /// `11 settings varied; 85 candidates simulated in 230 runs`.
+    pub(crate) fn effort(&self) -> String {
+        format!(
+            "{} varied; {} simulated in {}",
+            counted(self.question.space.knobs.len(), "setting"),
+            counted(self.found.ranking.len(), "candidate"),
+            counted(self.found.runs, "run")
+        )
+    }
+}
