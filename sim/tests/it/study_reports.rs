@@ -1,0 +1,128 @@
+//! The answers of `sim sweep` and `sim compare`: their first sentence, their terminal and their page.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::program::{folder, sim, text};
+
+const CRASH: &str = r#"
+title = "A crash"
+nodes = 5
+seeds = 3
+duration = "40s"
+work = [{ at = "1s", event = "<e>" }]
+fault = [{ at = "2s", crash = "host3" }]
+expect = [
+  { event_coverage = { event = "<e>", within = "2s" } },
+  { detected = { node = "host3", within = "12s" } },
+]
+"#;
+
+/// With 600 ms each way, no leader is elected.
+const FAR: &str = r#"
+title = "Far apart"
+nodes = 3
+servers = 3
+duration = "12s"
+network = { latency = "5ms" }
+work = [{ at = "4s", put = "k", every = "500ms", timeout = "2s" }]
+"#;
+
+fn with(name: &str, scenario: &str) -> PathBuf {
+    let dir = folder(&format!("study-{name}"));
+    fs::write(dir.join("s.toml"), scenario).expect("a scenario");
+    dir
+}
+
+#[track_caller]
+fn said(dir: &Path, command: &str) -> String {
+    let output = sim(dir, &Vec::from_iter(command.split(' ')));
+    assert_eq!(output.status.code(), Some(0), "{command}: {}", text(&output.stderr));
+    text(&output.stdout)
+}
+
+#[track_caller]
+fn has_in_order(text: &str, parts: &[&str]) {
+    let mut rest = text;
+    for part in parts {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in order in {text}")).1;
+    }
+}
+
+fn read(dir: &Path, file: &str) -> String {
+    fs::read_to_string(dir.join(file)).expect(file)
+}
+
+const SWEEP: &str = "sweep s.toml --grid config.suspicion_mult=2,4,16,24 --out out";
+const ANSWER: &str =
+    "The expectations hold with config.suspicion_mult up to 4, but not from 16 on.";
+
+#[test]
+fn a_sweep_says_where_the_expectations_stop_holding_and_draws_the_missed_one_first() {
+    let dir = with("sweep", CRASH);
+    let missed = "Missed at config.suspicion_mult=16: 100 % of the others mark host3 failed";
+    has_in_order(&said(&dir, SWEEP), &[ANSWER, missed, "| runs |", "report: out/report.html"]);
+    let page = read(&dir, "out/report.html");
+    has_in_order(&page, &[ANSWER, "[1] 100 % of the others", "<svg", "limit", "[2] event", "<svg"]);
+    has_in_order(&page, &["[2] event &quot;&lt;e&gt;&quot;", "All points", "PASS", "MISS"]);
+    assert!(!page.contains("<e>"));
+}
+
+#[test]
+fn misses_that_an_expectation_allows_do_not_end_its_range() {
+    let dir = with("share", CRASH);
+    let printed = said(&dir, &format!("{SWEEP} --set expect[1].seeds_share=0"));
+    has_in_order(&printed, &["The expectations hold at all 4 points."]);
+}
+
+#[test]
+fn a_shard_has_no_answer() {
+    let dir = with("shard", CRASH);
+    assert!(!said(&dir, &format!("{SWEEP} --shard 1/2")).contains("The expectations"));
+    assert!(!dir.join("out/report.html").exists());
+}
+
+#[test]
+fn a_comparison_says_on_which_side_the_expectations_hold() {
+    let dir = with("compare", CRASH);
+    let compare = "compare s.toml --set-b config.suspicion_mult=16";
+    let answer = "The expectations hold with A, but not with B.";
+    has_in_order(&said(&dir, compare), &[answer, "median A", "report: reports/compare-s/report.html"]);
+    let page = read(&dir, "reports/compare-s/report.html");
+    has_in_order(&page, &[answer, "mark host3 failed", "<svg", "B: met in 0 of 3", "All figures"]);
+    let document: Value = said(&dir, &format!("{compare} --json --out json")).parse().expect("JSON");
+    let first = &document["expectations"][0];
+    assert_eq!([&first["a"]["held"], &first["b"]["held"]], [3, 0]);
+    assert_eq!(read(&dir, "json/report.html"), page);
+}
+
+#[test]
+fn a_comparison_fails_only_for_a_report_that_was_asked_for() {
+    let dir = with("unwritable", CRASH);
+    fs::write(dir.join("reports"), "a file in place of the directory").expect("a file");
+    let compare = ["compare", "s.toml", "--set-b", "nodes=6"];
+    for (flags, code, complains) in
+        [(&[][..], 0, true), (&["--no-report"], 0, false), (&["--out", "reports"], 3, true)]
+    {
+        let output = sim(&dir, &[&compare, flags].concat());
+        assert_eq!(output.status.code(), Some(code), "{flags:?}");
+        assert_eq!(text(&output.stderr).contains("cannot write"), complains, "{flags:?}");
+    }
+}
+
+#[test]
+fn a_cluster_that_answers_nothing_is_the_worst_of_a_sweep_and_of_a_comparison() {
+    let dir = with("dead", FAR);
+    let map = "--map zone.default.write_latency";
+    let printed = said(&dir, &format!("sweep s.toml --grid network.latency=5ms,600ms {map} --out out"));
+    let answer = "The clients get answers with network.latency at 5ms, but not at 600ms.";
+    has_in_order(&printed, &[answer, "Worst: never (network.latency: 600ms)"]);
+    has_in_order(&read(&dir, "out/report.html"), &[answer, "Latency of writes", "DOWN", "no data"]);
+    let compared = said(&dir, "compare s.toml --set-b network.latency=600ms --no-report");
+    has_in_order(&compared, &["The clients get answers with A, but not with B."]);
+    for line in compared.lines().filter(|it| it.starts_with("zone.")) {
+        assert!(!["faster", "shorter", "less"].iter().any(|it| line.contains(it)), "{line}");
+    }
+}

@@ -1,0 +1,173 @@
+//! `sim tune SCENARIO`: what it finds, what it writes, and what it says if nothing passes.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use crate::program::{folder, sim, text};
+
+/// A host is cut off for 12 s at a time, which the defaults take for a crash. Later another one does crash.
+const FLAKY: &str = r#"
+title = "A <flaky> host"
+nodes = 6
+duration = "100s"
+fault = [
+  { at = "2s", for = "40s", partition = "host1", cycle = { on = "12s", off = "8s", shuffle = true } },
+  { at = "50s", crash = "host6" },
+]
+expect = [{ figure = { name = "flaps", at_most = 0 } }, { detected = { node = "host6", within = "45s" } }]
+"#;
+
+const LEADER_DIES: &str = r#"
+title = "The leader dies"
+nodes = 3
+servers = { count = 3, election = "2s" }
+duration = "18s"
+work = [{ at = "0s", put = "k", every = "500ms", timeout = "1s" }]
+fault = [{ at = "12s", crash = "leader" }]
+expect = [{ writes_again = { within = "2s" } }]
+"#;
+
+fn with(name: &str, scenario: &str) -> PathBuf {
+    let dir = folder(&format!("tune-{name}"));
+    fs::write(dir.join("s.toml"), scenario).expect("a scenario");
+    dir
+}
+
+/// All that the command prints. It must end with this code.
+#[track_caller]
+fn said(dir: &Path, code: i32, command: &str) -> String {
+    let output = sim(dir, &Vec::from_iter(command.split(' ')));
+    let said = text(&output.stdout) + &text(&output.stderr);
+    assert_eq!(output.status.code(), Some(code), "{command}: {said}");
+    said
+}
+
+#[track_caller]
+fn has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in {text}");
+    }
+}
+
+fn read(dir: &Path, file: &str) -> String {
+    fs::read_to_string(dir.join(file)).expect(file)
+}
+
+fn parsed(dir: &Path, file: &str) -> Value {
+    read(dir, file).parse().expect("JSON")
+}
+
+#[test]
+fn one_change_is_found_confirmed_on_other_seeds_and_written_for_the_agent() {
+    let dir = with("found", FLAKY);
+    let tune = "tune s.toml --vary suspicion_mult,gossip_nodes --confirm 10 --quiet --out";
+    let printed = said(&dir, 0, &format!("{tune} out --jobs 1"));
+    has(&printed, &["set config.suspicion_mult = ", "(now 4)", "before: met in 0 of 8 seeds"]);
+    has(&printed, &["With 1 change, every expectation is met, confirmed on 10 fresh seeds."]);
+    has(&printed, &["Each seed drew its own faults", "serf agent -config-file out/agent.json"]);
+    let chosen = &parsed(&dir, "out/tune.json")["chosen"];
+    let seeds = chosen["confirmation_seeds"].as_array().expect("seeds");
+    assert!(seeds.len() == 10 && seeds.iter().all(|it| it.as_u64() > Some(10_200)), "{seeds:?}");
+    let value = chosen["changes"]["config.suspicion_mult"].as_str().expect("a value");
+    let value: u32 = value.parse().expect("a number");
+    assert_eq!(parsed(&dir, "out/agent.json"), json!({ "gossip": { "suspicion_mult": value } }));
+    has(&read(&dir, "out/report.html"), &["A &lt;flaky&gt; host", "verdict pass", "<svg"]);
+
+    said(&dir, 1, "run s.toml --no-report");
+    said(&dir, 0, "run s.toml --no-report --config-file out/agent.json");
+    has(&said(&dir, 0, "run out/tuned.toml --no-report"), &["10 seeds", "2 expectations met"]);
+    said(&dir, 0, &format!("{tune} again --jobs 3"));
+    assert_eq!(read(&dir, "out/tune.json"), read(&dir, "again/tune.json"));
+}
+
+#[test]
+fn settings_that_pass_are_left_as_they_are() {
+    let dir = with("unchanged", FLAKY);
+    let printed = said(&dir, 0, "tune s.toml --set config.suspicion_mult=20 --confirm 4 --agent consul");
+    has(&printed, &["The scenario's own settings meet every expectation", "1 candidate simulated"]);
+    let file = parsed(&dir, "reports/tune/agent.json");
+    assert_eq!(file, json!({ "gossip_lan": { "suspicion_mult": 20 } }));
+}
+
+#[test]
+fn two_changes_are_made_if_neither_is_enough() {
+    let dir = with("two", FLAKY);
+    let vary = "--vary suspicion_mult=3,7 --vary probe_interval=2s --vary gossip_nodes=4";
+    has(&said(&dir, 0, &format!("tune s.toml {vary} --confirm 5 --out out")), &["With 2 changes"]);
+    let changes = json!({ "config.suspicion_mult": "7", "config.probe_interval": "2s" });
+    assert_eq!(parsed(&dir, "out/tune.json")["chosen"]["changes"], changes);
+}
+
+#[test]
+fn goals_that_conflict_are_named_and_no_configuration_is_left() {
+    let dir = with("conflict", FLAKY);
+    let tune = "tune s.toml --vary suspicion_mult=2,20 --confirm 2 --out out";
+    said(&dir, 0, tune);
+    let printed = said(&dir, 1, &format!("{tune} --set expect[1].detected.within=10s"));
+    has(&printed, &["These conflict", "flaps is at most 0; and 100 % of the others mark host6"]);
+    has(&printed, &["The nearest candidates:\n  config.suspicion_mult=20\n    MISS  100 %"]);
+    assert!(!dir.join("out/agent.json").exists() && !dir.join("out/tuned.toml").exists());
+    has(&read(&dir, "out/report.html"), &["verdict miss", "These conflict"]);
+    let printed = said(&dir, 1, &format!("{tune} --set expect[1].detected.within=10ms"));
+    has(&printed, &["No tested settings meet this one: 100 % of the others mark host6"]);
+    assert!(!printed.contains("These conflict"), "{printed}");
+}
+
+#[test]
+fn a_result_that_the_budget_cannot_confirm_is_no_pass() {
+    let dir = with("budget", FLAKY);
+    let printed = said(&dir, 1, "tune s.toml --vary suspicion_mult=20 --budget 12 --out out");
+    has(&printed, &["only 6 of 100 fresh seeds have run", "raise --budget, or lower --confirm"]);
+    let document = parsed(&dir, "out/tune.json");
+    assert_eq!((&document["standing"], &document["runs"]), (&json!("unproven"), &json!(12)));
+}
+
+#[test]
+fn servers_get_the_configuration_of_consul() {
+    let dir = with("servers", LEADER_DIES);
+    said(&dir, 0, "tune s.toml --vary servers.election=500ms --seeds 2 --confirm 2 --out out");
+    assert_eq!(parsed(&dir, "out/agent.json"), json!({ "performance": { "raft_multiplier": 1 } }));
+}
+
+#[test]
+fn a_cluster_that_answers_nothing_does_not_pass() {
+    let dir = with("dead", LEADER_DIES);
+    // Without a leader, Raft sends next to nothing.
+    let goal = "--set expect=[{figure={name='raft_bytes_per_second',at_most='100B/s'}}]";
+    let command = format!("tune s.toml {goal} --set fault=[] --vary servers.election=60s --seeds 1");
+    has(&said(&dir, 1, &command), &["These conflict", "the clients get answers"]);
+}
+
+#[test]
+fn a_wrong_question_is_refused_before_anything_runs() {
+    let dir = with("wrong", FLAKY);
+    fs::write(dir.join("tuned.toml"), FLAKY).expect("a scenario");
+    for (flags, part) in [
+        ("s.toml --set expect=[]", "has no expectations"),
+        ("s.toml --vary suspicion_mul", "did you mean suspicion_mult?"),
+        ("s.toml --vary suspicion_mult=0", "must be 1 to 1000"),
+        ("s.toml --set servers=3 --agent serf", "the servers are those of consul"),
+        ("s.toml --want detect=5s", "cannot be used with"),
+        ("--nodes 5 --want detect=5s --vary gossip_nodes", "cannot be used with"),
+        ("--nodes 5 --want detect=5s --set nodes=4", "change a scenario: name one"),
+        ("tuned.toml --out .", "would replace this file"),
+        ("nowhere.toml", "cannot be read"),
+    ] {
+        has(&said(&dir, 2, &format!("tune {flags}")), &[part]);
+    }
+    assert!(!dir.join("reports").exists());
+}
+
+#[test]
+fn flaps_of_paused_nodes_are_not_hidden_behind_met_targets() {
+    let dir = folder("tune-flaps");
+    let tune = |pause| {
+        let pauses = format!("--pauses share=0.25,on={pause},off=10s");
+        let args = format!("tune --nodes 6 {pauses} --want detect=3s --budget 4 --out out");
+        text(&sim(&dir, &Vec::from_iter(args.split(' '))).stdout) + &read(&dir, "out/report.html")
+    };
+    assert_eq!(tune("6s").matches("paused nodes are declared failed and come back").count(), 2);
+    assert!(!tune("10ms").contains("come back"));
+}
