@@ -39,6 +39,8 @@ pub(crate) fn admit(text: &str, file: &Path) -> Result<Spec, String> {
         }
     }
     let spec = Spec::parse(text, file, &[]).map_err(|errors| errors.to_string())?;
+    // The page runs only the first seed.
+    let spec = spec.for_seed(spec.root().seeds[0]).into_owned();
     let hosts = spec.datacenters.iter().map(|it| it.nodes.len() as u64);
     at_most(hosts.sum(), NODES_MAX as u64, "nodes")?;
     at_most(spec.root().duration.div_ceil(1_000_000_000), SECONDS_MAX, "seconds of virtual time")?;

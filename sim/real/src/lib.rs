@@ -50,12 +50,12 @@ impl RealRunner for Runner {
     ) -> Result<Box<dyn RealScenario>, Box<dyn Error>> {
         let programs = programs.iter().map(|it| Program::identify(it)).collect::<Result<_, _>>()?;
         let plan = Plan::new(&scenario.spec, scenario.standalone(), programs)?;
-        Ok(Box::new(Prepared { plan: Rc::new(plan), plugin: self.0 }))
+        Ok(Box::new(Prepared { plan, plugin: self.0 }))
     }
 }
 
 struct Prepared {
-    plan: Rc<Plan>,
+    plan: Plan,
     plugin: &'static dyn Plugin,
 }
 
@@ -78,7 +78,10 @@ impl RealScenario for Prepared {
         directory: &Path,
         progress: &Progress,
     ) -> Result<Option<(PoolRun, Conditions)>, Box<dyn Error>> {
-        let record = conductor::run(&self.plan, seed, directory, progress)?;
-        Ok(record.map(|record| verdict::judge(&self.plan.scenario, seed, record, self.plugin)))
+        let plan = Rc::new(self.plan.for_seed(seed));
+        let record = conductor::run(&plan, seed, directory, progress)?;
+        let mut judged = record.map(|it| verdict::judge(&plan.scenario, seed, it, self.plugin));
+        judged.iter_mut().for_each(|(run, _)| run.note_faults(&plan.scenario));
+        Ok(judged)
     }
 }

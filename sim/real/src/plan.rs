@@ -8,6 +8,7 @@ use crate::error::Error;
 use crate::program::Program;
 use crate::{settings, support};
 
+#[derive(Clone)]
 pub(crate) struct Plan {
     pub(crate) scenario: Datacenter,
     pub(crate) programs: Vec<Program>,
@@ -44,6 +45,12 @@ impl Plan {
             notes.push("the simulated seeds have the scenario's rules on all hosts, although the real programs differ.".into());
         }
         Ok(Self { scenario, programs, settings, notes })
+    }
+
+    /// The plan with the faults that this seed also draws in a simulation.
+    pub(crate) fn for_seed(&self, seed: u64) -> Self {
+        let scenario = Spec::from(self.scenario.clone()).for_seed(seed).root().clone();
+        Self { scenario, ..self.clone() }
     }
 
     /// The hosts take the programs in turn.

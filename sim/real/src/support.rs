@@ -34,7 +34,7 @@ fn keys_of(table: &str, has_servers: bool) -> Option<&'static str> {
     Some(match table {
         "" => {
             "title description nodes node regions seeds duration start config network link fault work expect unchecked \
-            series_bucket compare_with_serf servers agent service"
+            series_bucket compare_with_serf draw_per_seed servers agent service"
         }
         "nodes" if has_servers => "count name addr port",
         "nodes" => "count name addr port tags",

@@ -7,6 +7,8 @@ use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase, SerfCurve};
 use uwasa_sim_scenario::{Datacenter, Scenario};
 
+use super::expectations::Subject;
+
 /// The scenario in the terms of the formulas; times in seconds.
 #[derive(Clone, Debug)]
 pub(super) struct Facts {
@@ -119,23 +121,10 @@ pub(super) fn portable(scenario: &Scenario) -> String {
 
 /// The location of each expectation with the portable path, in the order of the verdicts: `file:line` or `file (--set)`.
 pub(super) fn places(pool: &Datacenter) -> impl Iterator<Item = String> {
-    let of_servers = pool.servers().into_iter().flat_map(|servers| {
-        servers
-            .expects
-            .iter()
-            .map(|it| it.line)
-            .chain(servers.objectives.iter().map(|it| it.line))
-            .chain(servers.traffic_bounds.iter().map(|it| it.line))
-    });
-    pool.expects
-        .iter()
-        .map(|it| it.line)
-        .chain(of_servers)
-        .chain(pool.figure_bounds.iter().map(|it| it.line))
-        .map(|line| match line {
-            0 => format!("{} (--set)", portable(pool)),
-            line => format!("{}:{line}", portable(pool)),
-        })
+    Subject::all(pool).into_iter().map(|it| match it.line() {
+        0 => format!("{} (--set)", portable(pool)),
+        line => format!("{}:{line}", portable(pool)),
+    })
 }
 
 fn mean_loss(scenario: &Scenario) -> f64 {

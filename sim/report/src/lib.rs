@@ -16,6 +16,7 @@ mod chart;
 mod coordinates;
 mod departures;
 mod events;
+mod expectations;
 mod facts;
 mod federation;
 mod figures;
@@ -61,7 +62,7 @@ use uwasa_sim_engine::results::outcome::WriteFigures;
 use uwasa_sim_engine::results::{PoolSummary, Summary, history};
 
 pub use self::markup::Page;
-pub use self::summary::{SCHEMA, over_seeds};
+pub use self::summary::{SCHEMA, over_seeds, under_serf};
 
 /// Why a report could not be written.
 #[derive(Debug, Error)]

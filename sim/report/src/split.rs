@@ -28,7 +28,7 @@ const MERGING: Fill = Fill(GREEN, 0.5);
 
 /// Of the seed that the report shows; `None`: no fault has cut a link.
 pub(super) fn figure(pool: &PoolSummary<'_>) -> Option<Figure> {
-    let (scenario, (seed, membership)) = (pool.scenario, pool.shown_membership()?);
+    let (scenario, (seed, membership)) = (pool.shown_scenario(), pool.shown_membership()?);
     let history = membership.splits.as_ref()?;
     if history.rows.iter().flatten().flatten().all(|it| it.linked >= 1.0) {
         return None;
@@ -73,7 +73,8 @@ pub(super) fn figure(pool: &PoolSummary<'_>) -> Option<Figure> {
         "Seed {seed}. Each blue row is filled as far as the nodes of one group list those of another as alive, from none at its \
          bottom to all at its top. The dashed line is the truth: the share of those pairs that have a link in both directions. \
          Blue above the line is a cut that is not yet detected, and white below it is a member that is missed. A split is \
-         detected when no node lists one of another side as alive, and merged when every node lists all of them again."
+         detected when no node lists one of another side as alive, and merged when every node lists all of them again.{}",
+        if history.is_shuffled { String::new() } else { members_of(scenario, &groups) }
     );
     Some(Figure { stem: STEM.into(), title: TITLE.into(), caption, chart: Some(chart) })
 }
@@ -81,18 +82,13 @@ pub(super) fn figure(pool: &PoolSummary<'_>) -> Option<Figure> {
 /// `a, b`, `host3`, `host1–host5` or `12 hosts`, and whether that is one thing.
 pub(super) fn name(scenario: &Scenario, group: &[NodeIndex]) -> (String, bool) {
     let (members, regions) = (scenario.members(), &scenario.network.regions);
-    let mut has_region = vec![false; regions.len().max(1)];
-    group.iter().for_each(|it| has_region[usize::from(members[*it as usize].region)] = true);
     let node = |host: &NodeIndex| named(scenario.node_name(*host));
     match group {
         _ if group.len() == members.len() => ("all nodes".into(), false),
         [only] => (node(only), true),
-        _ if members.iter().filter(|it| has_region[usize::from(it.region)]).count()
-            == group.len() =>
-        {
-            let names =
-                regions.iter().zip(has_region).filter(|(_, has)| *has).map(|(it, _)| named(it));
-            let names = Vec::from_iter(names);
+        _ if is_of_zones(scenario, group) => {
+            let names = regions.iter().zip(regions_of(scenario, group)).filter(|(_, has)| *has);
+            let names = Vec::from_iter(names.map(|(it, _)| named(it)));
             (names.join(", "), names.len() == 1)
         }
         _ => {
@@ -107,11 +103,58 @@ pub(super) fn name(scenario: &Scenario, group: &[NodeIndex]) -> (String, bool) {
     }
 }
 
+/// For each region, whether the group has a host in it.
+fn regions_of(scenario: &Scenario, group: &[NodeIndex]) -> Vec<bool> {
+    let mut has_region = vec![false; scenario.network.regions.len().max(1)];
+    group.iter().for_each(|it| has_region[usize::from(scenario.nodes[*it as usize].region)] = true);
+    has_region
+}
+
+/// Whether the group is made of whole zones.
+fn is_of_zones(scenario: &Scenario, group: &[NodeIndex]) -> bool {
+    let has_region = regions_of(scenario, group);
+    scenario.members().iter().filter(|it| has_region[usize::from(it.region)]).count() == group.len()
+}
+
+/// The name of one of these groups: its zones, its only host, or `the 6`. With it, whether that is one thing.
+pub(super) fn side_name(
+    scenario: &Scenario,
+    groups: &[Vec<NodeIndex>],
+    index: usize,
+) -> (String, bool) {
+    let group = &groups[index];
+    if group.len() < 2 || is_of_zones(scenario, group) {
+        return name(scenario, group);
+    }
+    let alike = |all: &[Vec<NodeIndex>]| all.iter().filter(|it| it.len() == group.len()).count();
+    let size = grouped(group.len() as u64);
+    let name = match (alike(groups), alike(&groups[..index])) {
+        (1, _) => format!("the {size}"),
+        (2, 0) => format!("the first {size}"),
+        (2, _) => format!("the other {size}"),
+        _ => format!("the {size} with {}", named(scenario.node_name(group[0]))),
+    };
+    (name, false)
+}
+
+/// Which hosts the groups that are named by their size have, as sentences of a caption.
+fn members_of(scenario: &Scenario, groups: &[Vec<NodeIndex>]) -> String {
+    let sentence = |index| {
+        let (side, hosts) =
+            (side_name(scenario, groups, index).0, name(scenario, &groups[index]).0);
+        (side != hosts).then(|| format!(" “{side}” are {hosts}."))
+    };
+    (0..groups.len()).filter_map(sentence).collect()
+}
+
 /// Of the two rows of a group; `None`: it has no such pairs.
 fn labels(scenario: &Scenario, groups: &[Vec<NodeIndex>], index: usize) -> [Option<String>; 2] {
-    let (own, is_one) = name(scenario, &groups[index]);
-    let other =
-        if groups.len() == 2 { name(scenario, &groups[1 - index]).0 } else { "the others".into() };
+    let (own, is_one) = side_name(scenario, groups, index);
+    let other = if groups.len() == 2 {
+        side_name(scenario, groups, 1 - index).0
+    } else {
+        "the others".into()
+    };
     let (verb, itself) = if is_one { ("sees", "itself") } else { ("see", "each other") };
     [
         (groups[index].len() > 1).then(|| format!("{own} {verb} {itself}")),

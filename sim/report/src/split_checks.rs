@@ -11,7 +11,7 @@ use uwasa_sim_engine::results::metrics::{Progress, Split};
 use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_scenario::Nanos;
 
-use sides::Sides;
+use sides::{SideName, Sides};
 
 /// An event that is sent so shortly before a repair need not arrive before it.
 const GRACE: Nanos = 2_000_000_000;
@@ -34,7 +34,7 @@ pub(super) struct Check {
     /// `None`: the runs have no case for it.
     pub(super) all: Option<Reading>,
     /// Each side with its name; empty unless they differ.
-    pub(super) sides: Vec<(String, Reading)>,
+    pub(super) sides: Vec<(SideName, Reading)>,
 }
 
 pub(super) struct Checks {
@@ -101,7 +101,7 @@ impl Checks {
     }
 }
 
-fn if_different(sides: Vec<(String, Reading)>) -> Vec<(String, Reading)> {
+fn if_different(sides: Vec<(SideName, Reading)>) -> Vec<(SideName, Reading)> {
     let differs = |one: &Reading| {
         sides.iter().any(|(_, other)| {
             one.holds != other.holds

@@ -68,7 +68,7 @@ pub(super) fn text(
         configuration [if !configuration.is_empty()]: configuration,
         met: outcome.met,
         seeds: &outcome.seeds,
-        expectations: Vec::from_iter(expects.map(|(it, place)| object! {
+        expectations: Vec::from_iter(expects.enumerate().map(|(index, (it, place))| object! {
             place: place,
             expected: &it.expected,
             reason: &it.reason,
@@ -79,6 +79,7 @@ pub(super) fn text(
             measured: &it.measured,
             figures: &it.figures,
             misses: &it.misses,
+            under_serf [if index < pool.serf_expects.len()]: under_serf(pool, index),
         })),
         invariants [if !outcome.invariants.is_empty()]: &outcome.invariants,
         checkers_off [if !outcome.invariants.is_empty()]: &pool.excuses,
@@ -93,6 +94,20 @@ pub(super) fn text(
         runs: Vec::from_iter((0..results.len()).map(|index| run(pool, index))),
     };
     Ok(serde_json::to_string_pretty(&summary)? + "\n")
+}
+
+/// The result of an expectation under Serf's rules, if the seeds ran under them too. `--json` prints it as well.
+pub fn under_serf(pool: &PoolSummary<'_>, index: usize) -> Option<impl Serialize> {
+    pool.serf_expects.get(index).map(|it| {
+        object! {
+            met: it.met,
+            held: it.held,
+            seeds: it.seeds,
+            measured: &it.measured,
+            figures: &it.figures,
+            misses: &it.misses,
+        }
+    })
 }
 
 /// The figures over all seeds. `--json` prints them too.
@@ -286,7 +301,7 @@ fn zones(scenario: &Scenario, impact: &Impact) -> Vec<impl Serialize> {
     };
     let zone = |(index, zone): (u16, &impact::Zone)| {
         let figure =
-            |it: &Measure| (it.json_key(), impact.reading(*it, Some(&zone.name), None).number(*it));
+            |it: &Measure| (it.json_key(), impact.reading(*it, Some(&zone.name), None).sample(*it));
         object! {
             name: zone.name.clone(),
             #[serde(flatten)]

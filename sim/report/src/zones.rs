@@ -9,7 +9,7 @@ use uwasa_sim_engine::results::metrics::impact::{LostLock, Outage, Reading};
 use uwasa_sim_engine::results::outcome::{
     LONGEST, RequestFigures, WriteFigures, ZoneFigures, host_in_zone, length,
 };
-use uwasa_sim_scenario::{Measure, Scale, named, short};
+use uwasa_sim_scenario::{Datacenter, Measure, Scale, named, short};
 
 use super::axis::Axis;
 use super::chart::{BLUE, Bar, Chart, Fill, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION};
@@ -37,6 +37,11 @@ pub(super) fn measured<'a>(pool: &'a PoolSummary<'_>) -> Option<&'a WriteFigures
     pool.writes.as_ref().filter(|writes| !writes.zones.is_empty())
 }
 
+/// Whether anything breaks in the scenario, or an operator does something to its servers.
+pub(super) fn has_faults(scenario: &Datacenter) -> bool {
+    !scenario.faults.is_empty() || scenario.servers().is_some_and(|it| !it.actions.is_empty())
+}
+
 /// The seed that is shown in detail, with the locks that were lost in it.
 fn locks_lost<'a>(pool: &'a PoolSummary<'_>) -> Option<(u64, &'a [LostLock])> {
     let seed = pool.history.as_ref().map(|it| it.seed).or_else(|| Some(pool.shown()?.seed))?;
@@ -51,8 +56,11 @@ pub(super) fn screen(page: &mut Page, pool: &PoolSummary<'_>, writes: &WriteFigu
         if seeds == 1 { String::new() } else { format!(": median (worst) of {seeds} seeds") };
     let all = writes.zones.iter().flat_map(|zone| &zone.readings);
     let mut readings = all.filter(|(it, _)| it.scale() == Scale::Outage).flat_map(|(_, all)| all);
-    let open =
-        if readings.any(|it| it.unresolved) { " ≥ marks one that did not end." } else { "" };
+    let open = if readings.any(|it| it.unresolved && it.value > 0) {
+        " ≥ marks one that did not end."
+    } else {
+        ""
+    };
     page.element("caption", &format!("{LONGEST}{over}.{open}"));
     page.raw("<thead><tr><th>What clients saw</th>");
     writes.zones.iter().for_each(|zone| page.element("th class=\"n\"", &zone.heading()));
@@ -87,7 +95,9 @@ fn cell(page: &mut Page, zone: &ZoneFigures, measure: Measure) {
         return page.element("td class=\"n none\"", "no client");
     };
     let is_bad = |it: Reading| {
-        if measure == Measure::FewestInstances {
+        if it.sample(measure).is_none() {
+            true
+        } else if measure == Measure::FewestInstances {
             it.value == 0
         } else {
             it.value > 0 && !it.is_negligible

@@ -56,6 +56,7 @@ impl Scenario {
             "legacy_joins",
             "buggify",
             "exact_bytes",
+            "cycle",
             "figure",
             "reachable",
             "[node]",
@@ -79,10 +80,18 @@ impl Scenario {
                 arrivals: it.arrivals.clone(),
                 of_reachable: it.of_reachable.clone(),
                 figure_bounds: it.figure_bounds.clone(),
+                after_last_fault: it.after_last_fault.clone(),
+                draws: if self.has_faults_of(it) { it.draws.clone() } else { Default::default() },
                 ..plain
             },
             None => plain,
         }
+    }
+
+    /// Whether the caller has left alone all that a seed's own draw would replace.
+    fn has_faults_of(&self, parsed: &Self) -> bool {
+        let text = |it: &Self| format!("{} {:?} {:?}", it.duration, it.faults, it.expects);
+        text(self) == text(parsed)
     }
 
     fn federation(&self) -> Option<Spec> {

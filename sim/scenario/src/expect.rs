@@ -60,6 +60,8 @@ pub(super) struct Expected {
     pub(super) expects: Vec<Expect>,
     /// The positions of those with `of = "reachable"`.
     pub(super) of_reachable: Vec<usize>,
+    /// The positions of the `whole_again` blocks.
+    pub(super) after_last_fault: Vec<usize>,
     pub(super) figure_bounds: Vec<FigureBound>,
 }
 
@@ -70,20 +72,22 @@ pub(super) fn read(
     problems: &mut Problems<'_>,
 ) -> Expected {
     let Some(field) = root.field("expect") else { return Default::default() };
-    let (mut expects, mut of_reachable, mut figure_bounds) = (Vec::new(), Vec::new(), Vec::new());
+    let mut all = Expected::default();
     for field in field.list("[[expect]] blocks", problems).unwrap_or_default() {
         if is_of_servers(&field) {
             continue;
         }
         let table = field.table("an [[expect]] block", problems);
         if let Some((expect, is_of_reachable)) =
-            table.and_then(|it| read_one(it, &mut figure_bounds, around, problems))
+            table.and_then(|it| read_one(it, &mut all.figure_bounds, around, problems))
         {
-            of_reachable.extend(is_of_reachable.then_some(expects.len()));
-            expects.push(expect);
+            let position = all.expects.len();
+            all.of_reachable.extend(is_of_reachable.then_some(position));
+            all.after_last_fault.extend(field.has_one_of(&["whole_again"]).then_some(position));
+            all.expects.push(expect);
         }
     }
-    Expected { expects, of_reachable, figure_bounds }
+    all
 }
 
 /// Whether a block expects something of servers, and nothing else: it is read with them.

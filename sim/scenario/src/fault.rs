@@ -10,6 +10,7 @@ mod roles;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
+use super::draws::Chance;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
 use super::select::Names;
@@ -40,6 +41,7 @@ pub(super) fn read(
     duration: Option<Nanos>,
     names: &Names,
     others: Vec<Placed<Fault>>,
+    chance: &Chance,
     problems: &mut Problems<'_>,
 ) -> (Vec<Placed<Fault>>, Variants) {
     let blocks = root.field("fault").and_then(|field| field.list("[[fault]] blocks", problems));
@@ -54,7 +56,8 @@ pub(super) fn read(
             field.refuse("`wipe` is for scenarios without servers: use `replace_server`", problems);
         }
         let table = field.table("a [[fault]] block", problems);
-        let read = table.and_then(|table| read_one(table, block, duration, names, problems));
+        let read =
+            table.and_then(|table| read_one(table, (block, chance), duration, names, problems));
         let Some((all, variant)) = read else { continue };
         if all.first().is_none_or(|it| roles::check(it, &field, problems)) {
             let placed = |value| Placed { place: field.place(), path: field.path.clone(), value };
@@ -107,7 +110,7 @@ pub(super) fn refuse_after_end(
 
 fn read_one(
     mut table: Table<'_>,
-    number: u64,
+    block: (u64, &Chance),
     duration: Option<Nanos>,
     names: &Names,
     problems: &mut Problems<'_>,
@@ -157,7 +160,7 @@ fn read_one(
         }
         (Some(in_turn), None) => in_turn?,
         (None, Some((rhythm, field))) => {
-            rhythm?.apply(fault?, duration?, number, &field, problems)?
+            rhythm?.apply(fault?, duration?, block, &field, problems)?
         }
         (None, None) => vec![fault?],
     };

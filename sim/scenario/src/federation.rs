@@ -10,14 +10,14 @@ use super::document::Item;
 use super::field::Field;
 use super::problem::{Place, Problems};
 use super::servers::{Federation, RemoteVerb};
-use super::{Datacenter, Nanos, Servers, Source, Spec, Start};
+use super::{Datacenter, Nanos, Servers, Spec, Start};
 
 /// Most datacenters: each has a range of service addresses in 100.64.0.0/10.
 const DATACENTERS_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 63;
 
 /// Builds one scenario from a document.
-pub(super) type Build = fn(&Part, Source<'_>, &mut Problems<'_>) -> Option<Datacenter>;
+pub(super) type Build<'a> = &'a dyn Fn(&Part, &mut Problems<'_>) -> Option<Datacenter>;
 
 /// The document of a plain scenario, of one datacenter, or of the WAN pool.
 pub(super) struct Part {
@@ -94,8 +94,7 @@ pub(super) fn datacenter(root: &Item, index: usize, problems: &mut Problems<'_>)
 /// Builds all datacenters. It stops at the first one with problems, as the others would repeat those of the defaults.
 fn datacenters(
     root: &Item,
-    source: Source<'_>,
-    build: Build,
+    build: Build<'_>,
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Datacenter>> {
     let mut all = Vec::new();
@@ -107,7 +106,7 @@ fn datacenters(
                 problems,
             );
         }
-        let mut built = build(&part, source, problems).filter(|_| problems.is_empty())?;
+        let mut built = build(&part, problems).filter(|_| problems.is_empty())?;
         built.scenario.name = name;
         all.push(built);
     }
@@ -115,18 +114,13 @@ fn datacenters(
 }
 
 /// Builds the datacenters and the WAN pool.
-pub(super) fn read(
-    root: &Item,
-    source: Source<'_>,
-    build: Build,
-    problems: &mut Problems<'_>,
-) -> Option<Spec> {
-    let datacenters = datacenters(root, source, build, problems)?;
+pub(super) fn read(root: &Item, build: Build<'_>, problems: &mut Problems<'_>) -> Option<Spec> {
+    let datacenters = datacenters(root, build, problems)?;
     let plans: Vec<&Servers> =
         datacenters.iter().map(Datacenter::servers).collect::<Option<_>>()?;
     check_services(&datacenters, &plans, problems);
     let root = pool::document(root, &datacenters, &plans, problems)?;
-    let mut pool = build(&Part { root, path: "wan".into(), federation: None }, source, problems)?;
+    let mut pool = build(&Part { root, path: "wan".into(), federation: None }, problems)?;
     if let Start::Cold { boot, .. } = &mut pool.scenario.start {
         // A member of the pool starts with its server.
         boot.fill(Nanos::MAX);

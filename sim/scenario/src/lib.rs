@@ -13,6 +13,7 @@ mod arrivals;
 mod compat;
 pub mod config_files;
 mod document;
+mod draws;
 mod expect;
 mod fault;
 mod federation;

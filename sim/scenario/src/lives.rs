@@ -1,5 +1,5 @@
-//! Follows every node through crashes, restarts and leaves, and refuses what can only be a mistake: a restart of a
-//! node that is up, an event from a node that is switched off.
+//! Follows every node through crashes, restarts and leaves, and refuses what can only be a mistake: a crash of a
+//! node that is down, an event from a node that is switched off.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -25,9 +25,9 @@ enum Life {
     Leaving(Nanos),
 }
 
-/// Checks `faults` and `workload`, both in order of time. From `unsure` on, only the run shows which agents are down.
+/// Checks `faults` and `workload`, both in order of time.
 pub(super) fn check(
-    (start, arrivals, unsure): (&Start, &BTreeMap<NodeIndex, Nanos>, Nanos),
+    (start, arrivals): (&Start, &BTreeMap<NodeIndex, Nanos>),
     specs: &[NodeSpec],
     takers: &[Taker],
     faults: &[Placed<Fault>],
@@ -54,7 +54,6 @@ pub(super) fn check(
         lives,
         boot: boot.collect(),
         names,
-        unsure,
         told: BTreeSet::new(),
         addrs: holders.map(|(node, spec)| (spec.addr, node)).collect_tree(),
         taken: BTreeMap::new(),
@@ -89,7 +88,6 @@ struct Walk<'a> {
     lives: Vec<Life>,
     boot: Vec<Nanos>,
     names: &'a Names,
-    unsure: Nanos,
     /// Repeated work that has been refused: once is enough.
     told: BTreeSet<String>,
     /// Who has each address.
@@ -142,7 +140,7 @@ impl Walk<'_> {
         };
         for &node in nodes {
             if let Some((role, _)) = Role::of(node) {
-                self.role_fault(role, effect, at);
+                self.role_fault(role);
                 continue;
             }
             if let Some(wrong) = self.wrong(effect, node, at) {
@@ -161,10 +159,7 @@ impl Walk<'_> {
         }
     }
 
-    fn role_fault(&mut self, role: Role, effect: Effect, at: Nanos) {
-        if effect == Effect::Ends {
-            self.unsure = self.unsure.min(at);
-        }
+    fn role_fault(&mut self, role: Role) {
         if role == Role::Down {
             for (node, life) in (0..).zip(&mut self.lives) {
                 if matches!(life, Life::Off(_) | Life::Leaving(_))
@@ -187,9 +182,6 @@ impl Walk<'_> {
                     self.names.name(taker),
                     format_duration(since)
                 ))
-            }
-            (Effect::Starts { running: false, .. }, Life::Up) if at < self.unsure => {
-                Some("is still running: crash it or let it leave first".to_owned())
             }
             (Effect::Ends, Life::Leaving(gone)) if gone <= at => Some(format!(
                 "left at {}: restart it first, or crash it earlier",

@@ -6,6 +6,7 @@ use std::path::Path;
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use super::document::{self, Item, Value};
+use super::draws::{self, Attempt, Chance};
 use super::expect::Expected;
 use super::fault::{self, Placed};
 use super::federation::{self, Part};
@@ -13,7 +14,7 @@ use super::field::{Field, Table};
 use super::invariants::INVARIANTS;
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, script, servers, settings, start, work};
-use crate::{Datacenter, Nanos, Scenario, Servers, Source, Spec, Start};
+use crate::{Datacenter, Nanos, Scenario, Source, Spec, Start};
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
@@ -42,12 +43,28 @@ impl Spec {
 
     /// Parses for a caller that words the problems itself.
     pub fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
+        Self::read_drawn(source, None)
+    }
+
+    /// Parses with the draw of one seed; `None`: with the draw that seeds share.
+    pub(crate) fn read_drawn(
+        source: Source<'_>,
+        attempt: Option<Attempt>,
+    ) -> Result<Self, Problems<'_>> {
+        let build = |part: &Part, problems: &mut Problems<'_>| {
+            let chance = Chance::new(attempt, &part.path);
+            let mut table = part.field().table("a table", problems)?;
+            let is_per_seed = flag(&mut table, draws::KEY, problems);
+            let mut pool = build(part, table, source, &chance, problems)?;
+            chance.mark(&mut pool, is_per_seed, source);
+            Some(pool)
+        };
         let mut problems = Problems::new(source.file, source.sets);
         let spec = document::read_with(source.text, source.sets, &mut problems).and_then(|root| {
             if federation::is_federation(&root) {
-                return federation::read(&root, source, build, &mut problems);
+                return federation::read(&root, &build, &mut problems);
             }
-            build(&Part::whole(root), source, &mut problems).map(Self::from)
+            build(&Part::whole(root), &mut problems).map(Self::from)
         });
         spec.filter(|_| problems.is_empty()).ok_or(problems)
     }
@@ -80,9 +97,14 @@ pub fn parse_seeds(text: &str) -> Result<Vec<u64>, String> {
     Ok((low..=high).collect())
 }
 
-fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option<Datacenter> {
+fn build(
+    part: &Part,
+    mut table: Table<'_>,
+    source: Source<'_>,
+    chance: &Chance,
+    problems: &mut Problems<'_>,
+) -> Option<Datacenter> {
     let (root, federation) = (&part.root, part.federation.as_ref());
-    let mut table = part.field().table("a table", problems)?;
     let (title, description) = heading(&mut table, problems);
     let seeds = seeds(&mut table, problems);
     let duration = table
@@ -97,9 +119,16 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
     let network = network::read(&mut table, &regions, problems);
     let start = start::read(&mut table, duration, &names, &mut script, problems);
     let (faults, fault_variants) =
-        fault::read(&mut table, duration, &names, arrivals.crashes, problems);
-    let servers =
-        servers::read(&mut table, duration, &names, &specs, &faults, federation, problems);
+        fault::read(&mut table, duration, &names, arrivals.crashes, chance, problems);
+    let servers = servers::read(
+        &mut table,
+        duration,
+        &names,
+        &specs,
+        (&faults, chance),
+        federation,
+        problems,
+    );
     settings.keep_snapshots(&faults, problems);
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);
@@ -110,15 +139,13 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
         let members = specs.partition_point(|spec| spec.claim.is_none());
         settings.check_warm(&specs[..members], problems);
     }
-    let unsure = servers.as_ref().map_or(Nanos::MAX, Servers::first_exit);
-    let boots = (&start, &arrivals.boots, unsure);
-    lives::check(boots, &specs, &takers, &faults, &workload, &names, problems);
+    lives::check((&start, &arrivals.boots), &specs, &takers, &faults, &workload, &names, problems);
     let faults = fault::without_roles(faults);
     let complete = all_read(root, "fault", &faults) && all_read(root, "work", &workload);
     let (names, config) = (&names, &settings.config);
     let around =
         expect::Around { duration, names, config, faults: &faults, workload: &workload, complete };
-    let Expected { expects, of_reachable, figure_bounds } =
+    let Expected { expects, of_reachable, after_last_fault, figure_bounds } =
         expect::read(&mut table, &around, problems);
     let unchecked = unchecked(&mut table, problems);
     table.finish(&TOP_HINTS, problems);
@@ -146,7 +173,7 @@ fn build(part: &Part, source: Source<'_>, problems: &mut Problems<'_>) -> Option
     let has_token_clients = servers.as_ref().is_some_and(|it| !it.tokens.is_empty());
     let (servers, arrivals) = (servers.map(Into::into), arrivals.boots);
     let plain = Datacenter { has_token_clients, compare_with_serf, ..settings.apply_to(scenario) };
-    let judged = Datacenter { of_reachable, figure_bounds, script, ..plain };
+    let judged = Datacenter { of_reachable, after_last_fault, figure_bounds, script, ..plain };
     Some(hash::with_joins(Datacenter { servers, fault_variants, arrivals, ..judged }))
 }
 

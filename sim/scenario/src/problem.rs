@@ -132,6 +132,11 @@ impl<'a> Problems<'a> {
         self.found.iter().map(message).collect()
     }
 
+    /// The problem that was found first, without its place in the file.
+    pub(super) fn first(&self) -> Option<String> {
+        self.found.first().map(|(_, text)| text.clone())
+    }
+
     /// The same as an error.
     pub(super) fn into_errors(
         self,

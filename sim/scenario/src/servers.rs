@@ -291,23 +291,6 @@ impl Servers {
         self.new_servers.iter().find(|it| it.fault == index).copied()
     }
 
-    /// When the first action begins that may leave an agent down.
-    pub(super) fn first_exit(&self) -> Nanos {
-        use ActionKind::{FillDisk, RemoveServer, Terminate, TruncateDisk, ZeroDisk};
-        let exits = |it: &&Action| {
-            matches!(
-                it.kind,
-                ActionKind::CorruptSnapshot
-                    | FillDisk
-                    | ZeroDisk
-                    | TruncateDisk
-                    | RemoveServer
-                    | Terminate
-            )
-        };
-        self.actions.iter().find(exits).map_or(Nanos::MAX, |action| action.at)
-    }
-
     /// The end of a server's disk stall at `now`; `None`: the disk works.
     #[must_use]
     pub fn hangs_until(&self, node: NodeIndex, now: Nanos) -> Option<Nanos> {
@@ -385,15 +368,22 @@ impl Source<'_> {
         let mut names = Names::new(&scenario.nodes, true);
         names.add_regions(&scenario.network.regions, &scenario.nodes);
         let mut table = part.field().table("a table", &mut problems)?;
-        let duration = Some(scenario.duration);
+        let (duration, chance) = (Some(scenario.duration), &crate::draws::Chance::default());
         let (faults, variants) = if needs_faults {
-            fault::read(&mut table, duration, &names, Vec::new(), &mut problems)
+            fault::read(&mut table, duration, &names, Vec::new(), chance, &mut problems)
         } else {
             Default::default()
         };
         let federation = part.federation.as_ref();
-        let servers =
-            read(&mut table, duration, &names, &scenario.nodes, &faults, federation, &mut problems);
+        let servers = read(
+            &mut table,
+            duration,
+            &names,
+            &scenario.nodes,
+            (&faults, chance),
+            federation,
+            &mut problems,
+        );
         problems.is_empty().then_some((servers, variants))
     }
 }

@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use uwasa_core::config::{Config, StateRules};
 
-use super::{FaultKind, FigureBound, Nanos, NodeIndex, Scenario, Script, Servers, Variants};
+use super::draws::Draws;
+use super::{
+    Effect, FaultKind, FigureBound, Nanos, NodeIndex, Scenario, Script, Servers, Variants,
+};
 
 /// Everything that a scenario file and its `--set` values describe.
 #[derive(Clone, Debug)]
@@ -39,11 +42,14 @@ pub struct Datacenter {
     pub script: Script,
     /// The positions in `expects` of those that count only the nodes which the sender can reach.
     pub of_reachable: Vec<usize>,
+    /// The positions in `expects` of those whose time counts from the last fault.
+    pub after_last_fault: Vec<usize>,
     pub figure_bounds: Vec<FigureBound>,
     /// For the WAN pool: in any datacenter.
     pub has_token_clients: bool,
     /// Whether the report also shows the run under Serf's rules.
     pub(crate) compare_with_serf: bool,
+    pub(crate) draws: Draws,
 }
 
 impl Spec {
@@ -106,6 +112,7 @@ impl Datacenter {
             arrivals: BTreeMap::new(),
             script: Script::default(),
             of_reachable: Vec::new(),
+            after_last_fault: Vec::new(),
             figure_bounds: Vec::new(),
             scenario,
             servers: None,
@@ -117,6 +124,7 @@ impl Datacenter {
             buggify_driver: false,
             sampled_from: Some(crate::sampling::NODES_MIN),
             compare_with_serf: false,
+            draws: Draws::Nothing,
         }
     }
 
@@ -136,6 +144,18 @@ impl Datacenter {
     pub fn fault_kinds(&self) -> impl Iterator<Item = &FaultKind> {
         let of_roles = self.servers().into_iter().flat_map(|it| &it.role_faults).map(|it| &it.kind);
         self.faults.iter().map(|it| &it.kind).chain(of_roles)
+    }
+
+    /// The hosts that a fault names and starts again, each with the time, in order of time.
+    pub fn restarts(&self) -> Vec<(NodeIndex, Nanos)> {
+        let mut all = Vec::new();
+        for fault in &self.faults {
+            let nature = fault.kind.nature();
+            if matches!(nature.effect, Effect::Starts { .. } | Effect::Moves { .. }) {
+                all.extend(nature.nodes.unwrap_or_default().iter().map(|node| (*node, fault.at)));
+            }
+        }
+        all
     }
 
     /// Whether a fault cuts links.

@@ -4,9 +4,10 @@ use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 
 use uwasa_core::text::shown;
+use uwasa_sim_report::terminal::{Row, Style};
 
-use super::Exit;
 use super::wrap::wrap;
+use super::{Exit, paint};
 
 /// Standard output and standard error. A reader that goes away (`sim list | head -1`) ends the output, not the run.
 pub struct Console {
@@ -14,6 +15,7 @@ pub struct Console {
     state: Output,
     /// The columns of the terminal; `None` if the output goes elsewhere.
     width: Option<usize>,
+    has_colour: bool,
 }
 
 enum Output {
@@ -32,12 +34,26 @@ const fn terminal_width() -> Option<usize> {
     None
 }
 
+/// Whether standard output is a terminal that shows colours, and the user has not declined them: <https://no-color.org>.
+#[cfg(not(target_arch = "wasm32"))]
+fn has_colour() -> bool {
+    std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty())
+        && std::env::var_os("TERM").is_none_or(|it| it != "dumb")
+        && uwasa_platform::terminal::stdout_is_screen()
+}
+
+#[cfg(target_arch = "wasm32")]
+const fn has_colour() -> bool {
+    false
+}
+
 impl Console {
     pub(crate) fn new() -> Self {
         Self {
             out: BufWriter::new(io::stdout().lock()),
             state: Output::Open,
             width: terminal_width(),
+            has_colour: has_colour(),
         }
     }
 
@@ -50,6 +66,19 @@ impl Console {
     pub(crate) fn prose(&mut self, text: impl AsRef<str>) {
         let text = shown(text.as_ref().trim_end(), "");
         wrap(&text, self.width.unwrap_or(usize::MAX)).iter().for_each(|line| self.raw(line));
+    }
+
+    /// The output of a command. A pipe gets every row, and a terminal the main ones unless `verbose` is set.
+    pub(crate) fn rows(&mut self, rows: impl IntoIterator<Item = Row>, verbose: bool) {
+        let style = match (io::stdout().is_terminal(), verbose) {
+            (false, _) => Style::Piped,
+            (true, true) => Style::Verbose,
+            (true, false) => Style::Brief,
+        };
+        for text in style.select(rows) {
+            let lines = paint::lines(&text, self.width.unwrap_or(usize::MAX), self.has_colour);
+            lines.iter().for_each(|line| self.raw(line));
+        }
     }
 
     pub(crate) const fn width(&self) -> Option<usize> {

@@ -13,6 +13,7 @@ mod memory;
 mod merge;
 mod needs;
 mod overlay;
+mod paint;
 mod papers;
 mod picture_flags;
 pub mod play;

@@ -106,7 +106,7 @@ fn replay_seed(args: &ReplayArgs, spec: &Spec, program: &Program, console: &mut 
     };
     match batch.summary(spec, &[seed], console) {
         Ok(summary) => {
-            terminal::of_seed(&summary).into_iter().for_each(|line| console.prose(line));
+            console.rows(terminal::of_seed(&summary, console.width().unwrap_or(usize::MAX)), true);
             if summary.has_no_miss() { Exit::Met } else { Exit::Missed }
         }
         Err(exit) => exit,

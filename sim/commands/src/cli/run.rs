@@ -1,6 +1,5 @@
 //! `sim run`: scenarios over their seeds, a summary, a report.
 
-use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +13,7 @@ use uwasa_sim_engine::run;
 use uwasa_sim_engine::run::real::RealScenario;
 use uwasa_sim_report as report;
 use uwasa_sim_report::junit::{Suite, Verdict};
-use uwasa_sim_report::terminal::Style;
+use uwasa_sim_report::terminal::{Row, Text, Tone, labelled};
 use uwasa_sim_report::{snapshot, terminal};
 use uwasa_sim_scenario::config_files::{Account, Configured};
 use uwasa_sim_scenario::{Spec, parse_seeds};
@@ -78,7 +77,7 @@ pub(super) struct RunArgs {
     /// Do not show progress, and print the summary only on failure
     #[arg(long)]
     quiet: bool,
-    /// On a terminal, also show each event, the hashes, the coordinates and the engine events. Piped output always has them
+    /// On a terminal, show all figures and the list of invariants, and not only the answer. Piped output always has them
     #[arg(long)]
     verbose: bool,
     /// Maximum records in the history for the report and `sim why`; 0 disables it. The history covers the seed
@@ -193,8 +192,8 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
     let exit = args.junit.write(&all.suites, console).err().unwrap_or(exit);
     if !args.json && !args.quiet {
         let is_complete = all.snapshots.len() == scenarios.len() && exit != Exit::Failed;
-        console.line("");
-        console.prose(all.verdict.line(is_complete, all.snapshot_differs));
+        let verdict = all.verdict.line(is_complete, all.snapshot_differs);
+        console.rows([Row::blank(), Row::main(verdict)], args.verbose);
     }
     if exit == Exit::Met && all.is_inconclusive { Exit::Inconclusive } else { exit }
 }
@@ -303,23 +302,28 @@ fn run_one(
         let complain = |error| console.error(format!("cannot encode the results as JSON: {error}"));
         all.documents.extend(run.map_err(complain));
     } else if !args.quiet || !met || summary.root().is_inconclusive() {
-        terminal::of_run(&summary, sets, style(args))
-            .into_iter()
-            .chain(config_flags::lines(account.as_ref()))
-            .chain(capsules.iter().map(|it| format!("  capsule          {}", it.display())))
-            .chain(page(&files).map(|it| format!("  report           {}", it.display())))
-            .for_each(|line| console.prose(line));
+        let mut rows = terminal::of_run(&summary, sets, console.width().unwrap_or(usize::MAX));
+        rows.extend(config_flags::lines(account.as_ref()).map(Row::main));
+        rows.extend(pointers(&capsules, page(&files), args.verbose));
+        console.rows(rows, args.verbose);
         console.flush();
     }
     exit
 }
 
-fn style(args: &RunArgs) -> Style {
-    match (std::io::stdout().is_terminal(), args.verbose) {
-        (false, _) => Style::Piped,
-        (true, true) => Style::Verbose,
-        (true, false) => Style::Brief,
+/// Where the reader finds more: the files, and the flag for the other rows.
+fn pointers(capsules: &[PathBuf], page: Option<&Path>, verbose: bool) -> Vec<Row> {
+    let file = |label, path: &Path| labelled(label, path.display().to_string());
+    let hint = if verbose { "" } else { " (--verbose shows all figures)" };
+    let mut rows = Vec::from_iter(capsules.iter().map(|it| Row::main(file("capsule", it))));
+    match page.map(|it| file("report", it)) {
+        Some(line) => {
+            rows.push(Row::main(line.clone()).on_screen(Text::from(line).and(Tone::Faint, hint)))
+        }
+        None if verbose => {}
+        None => rows.push(Row::main(Text::toned(Tone::Faint, format!(" {hint}"))).screen_only()),
     }
+    rows
 }
 
 /// Runs the seeds, and what only the report needs: Serf's rules, and the history of the seed that the verdict is about.
@@ -351,8 +355,8 @@ fn simulate<'s>(
         return Ok(summary);
     }
     if let Some(serf) = spec.with_serf_rules() {
-        let (runs, _) = Batch { history: None, ..batch }.runs(&serf, seeds, console)?;
-        summary.root_mut().under_serf = runs.into_iter().map(|it| it.into_root().result).collect();
+        let mut serf = Batch { history: None, ..batch }.summary(&serf, seeds, console)?;
+        summary.root_mut().compare_with_serf(serf.datacenters.swap_remove(0));
     }
     if history.is_some() {
         let options = run::Options { plugin: program.plugin, history, ..run::Options::default() };
@@ -367,6 +371,9 @@ fn document(summary: &Summary<'_>, sets: &[String]) -> serde_json::Result<Value>
         let mut run = to_value(&pool.outcome)?;
         if let Value::Object(figures) = json!(report::over_seeds(pool)) {
             figures.into_iter().for_each(|(key, value)| run[key] = value);
+        }
+        for index in 0..pool.serf_expects.len() {
+            run["expects"][index]["under_serf"] = to_value(report::under_serf(pool, index))?;
         }
         run["trace_hashes"] =
             pool.results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect();

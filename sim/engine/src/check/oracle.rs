@@ -77,6 +77,8 @@ pub struct Sighting {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Scalars {
     pub(crate) converged_at: Option<Nanos>,
+    /// The end of the last fault that this seed has drawn.
+    pub(crate) last_fault: Option<Nanos>,
 }
 
 /// Everything measured about membership and events.

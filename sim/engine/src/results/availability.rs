@@ -26,6 +26,14 @@ use crate::results::metrics::impact::{Impact, Zone};
 /// A request that succeeds at once but takes this long is an outage too.
 const SLOW: Nanos = 1_000_000_000;
 
+/// The time for a cut link to break and for a dial to time out.
+const REROUTE: Nanos = 10_000_000_000;
+
+/// The longest that an agent holds a request while it looks for a leader.
+const fn held_max(plan: &Servers) -> Nanos {
+    plan.agent.rpc_hold_timeout.saturating_add(REROUTE)
+}
+
 /// Whether TCP connections between two hosts work.
 pub(crate) type Reaches<'a> = &'a dyn Fn(NodeIndex, NodeIndex) -> bool;
 
@@ -72,7 +80,13 @@ impl Availability {
             lookups: Lookups::new(plan, zone_of.len()),
             locks: Locks::new(plan, zone_of.clone()),
             overlaps: overlaps::Overlaps::new(scenario, plan),
-            collector: Collector::new(zones, zone_of, first_fault),
+            collector: Collector::new(
+                zones,
+                zone_of,
+                first_fault,
+                held_max(plan),
+                scenario.duration,
+            ),
             key_users: BTreeMap::new(),
         }
     }
@@ -153,8 +167,14 @@ impl Availability {
         let services = self.lookups.finish(&mut self.collector);
         self.watches.finish(&mut self.collector);
         self.instances.finish(&services, &mut self.collector);
-        let (zones, outages) = self.collector.finish(&services);
         let mut writes = self.leaders.finish();
+        writes.latencies = std::mem::take(&mut self.collector.latencies);
+        let (mut zones, outages) = self.collector.finish(&services);
+        // A zone whose clients only waited for a lock has lost none. If nobody ever held one, that says nothing.
+        for zone in zones.iter_mut().filter(|_| !self.locks.was_acquired) {
+            let of_locks = [Measure::LocksLost, Measure::LockHandover];
+            zone.unsampled.extend(of_locks.into_iter().filter(|it| zone.measures.contains(it)));
+        }
         writes.impact = Impact {
             zones,
             outages,

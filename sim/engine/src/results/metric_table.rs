@@ -32,7 +32,7 @@ metrics! {
     CONVERGED_AT = metric("converged_at", "Time to first convergence", Unit::Seconds,
         |_, run| run.scalars.converged_at.map(seconds)).placed();
     LAST_FAULT = metric("last_fault", "End of the last fault", Unit::Seconds,
-        |pool, _| pool.last_fault().map(seconds)).placed();
+        last_fault).placed();
     RECOVERY = metric("whole_again", "Time to converge after the last fault", Unit::Seconds,
         |_, run| run.recovery.whole_again.map(seconds)).only_with(LAST_FAULT).placed();
     FALSE_FAILURES = metric("false_failures", "False positives (live, reachable nodes declared dead)", Unit::Count,
@@ -100,6 +100,10 @@ metrics! {
         |pool, run| Some(rate(pool, run.traffic.as_ref()?.busiest_server()?))).optional();
     SERVER_PEAK = metric("server_peak_bytes_per_second", "peak of a server", Unit::BytesPerSecond,
         |_, run| Some(run.traffic.as_ref()?.server_peak() as f64)).optional();
+}
+
+fn last_fault(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
+    if pool.draws_per_seed() { run.scalars.last_fault } else { pool.last_fault() }.map(seconds)
 }
 
 fn rate(pool: &Datacenter, bytes: u64) -> f64 {
@@ -204,7 +208,7 @@ impl Metric {
         Self { only_with: Some(other), ..self }
     }
 
-    pub(super) fn named(key: &str) -> &'static Self {
+    pub fn named(key: &str) -> &'static Self {
         ALL.iter().find(|it| it.key == key).expect("the parser knows the same keys")
     }
 

@@ -1,6 +1,7 @@
 //! What one run measured. Plain data: `run` fills it, expectations and reports read it.
 
 pub mod impact;
+mod latencies;
 mod requests;
 mod route;
 pub mod servers;
@@ -16,6 +17,7 @@ pub use crate::check::oracle::measurements::{
 };
 pub use crate::check::{Invariant, Standing, Violation};
 pub use crate::totals::Totals;
+pub use latencies::{Interval, Latencies};
 pub(crate) use requests::Requests;
 pub use route::Route;
 pub use writes::Writes;

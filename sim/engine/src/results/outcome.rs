@@ -333,7 +333,8 @@ fn judge_expect(
     let figures = measure(results, index, &expect.kind);
     ExpectOutcome {
         place: scenario.place(expect.line),
-        expected: expectation_in_words(scenario, &expect.kind) + counted,
+        expected: words::recovery_in_words(scenario, index)
+            .unwrap_or_else(|| expectation_in_words(scenario, &expect.kind) + counted),
         reason: expect.reason.clone(),
         measured: measured_in_words(results, index, figures.as_ref(), &expect.kind),
         figures,

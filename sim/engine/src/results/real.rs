@@ -198,7 +198,8 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<Figure> {
     for &measure in Measure::ALL.iter().filter(|it| it.is_time()) {
         let of_seed = |it: &Writes| {
             let is_measured = it.impact.zones.iter().any(|zone| zone.measures.contains(&measure));
-            is_measured.then(|| it.impact.reading(measure, None, None).number(measure))
+            let reading = it.impact.reading(measure, None, None);
+            is_measured.then(|| reading.sample(measure).unwrap_or(f64::INFINITY))
         };
         let quantile = if measure.scale() == Scale::Latency { ", p99 latency" } else { "" };
         add(

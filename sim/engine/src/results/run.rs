@@ -1,5 +1,7 @@
 //! The result of one seed.
 
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+
 use super::history::Document;
 use super::metrics::{Aftermath, Membership, Route, SeedResult, Writes};
 use super::traffic::Traffic;
@@ -25,6 +27,8 @@ pub struct PoolRun {
     /// `None` without servers. Those of a WAN pool are those of its datacenters.
     pub rare: Option<RareStates>,
     pub(crate) scalars: Scalars,
+    /// The restarts that this seed has drawn; `None`: they are those of the scenario.
+    pub(crate) restarts: Option<Vec<(NodeIndex, Nanos)>>,
     pub recovery: Aftermath,
     pub membership: Membership,
     /// `None` without servers.
@@ -43,6 +47,7 @@ impl From<SeedResult> for PoolRun {
             excuses,
             rare: None,
             scalars,
+            restarts: None,
             recovery,
             membership,
             writes,
@@ -51,6 +56,15 @@ impl From<SeedResult> for PoolRun {
         };
         run.scalars.converged_at = run.result.converged_at;
         run
+    }
+}
+
+impl PoolRun {
+    /// Keeps what a summary must know of the faults that this seed has drawn.
+    pub fn note_faults(&mut self, drawn: &Datacenter) {
+        self.scalars.last_fault = drawn.last_fault();
+        self.restarts = drawn.is_drawn().then(|| drawn.restarts());
+        self.result.notes.extend(drawn.draw_note().map(String::from));
     }
 }
 

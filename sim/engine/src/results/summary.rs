@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 
 use uwasa_sim_base::{seconds, shell_word, sorted};
-use uwasa_sim_scenario::{Datacenter, Objective, Spec};
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Objective, Spec};
 
 use super::history::Document;
 use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
 use super::metrics::impact::LostLock;
 use super::metrics::{Aftermath, Membership, SeedResult};
 use super::outcome::{
-    InvariantOutcome, Outcome, Quantiles, RouteFigures, SizeFigures, Timing, WriteFigures,
-    size_in_words,
+    ExpectOutcome, InvariantOutcome, Note, Outcome, Quantiles, RouteFigures, SizeFigures, Timing,
+    WriteFigures, size_in_words,
 };
 use super::real::RealRuns;
+use super::traffic::{self, Traffic};
 use super::{PoolRun, Run};
 use crate::check::{Excuse, Excuses};
 
@@ -28,9 +29,15 @@ pub struct Summary<'a> {
 /// All finished seeds of one datacenter, or of the WAN pool.
 pub struct PoolSummary<'a> {
     pub scenario: &'a Datacenter,
+    /// The scenario with the faults of the seed that is shown, if each seed draws its own.
+    drawn: Option<Datacenter>,
+    /// For each seed, the restarts that it has drawn; empty if all seeds have those of the scenario.
+    pub drawn_restarts: Vec<Vec<(NodeIndex, Nanos)>>,
     pub results: Vec<SeedResult>,
     /// The same seeds under Serf's rules, if the scenario asks for the comparison.
     pub under_serf: Vec<SeedResult>,
+    /// The results of the expectations in those runs.
+    pub serf_expects: Vec<ExpectOutcome>,
     pub outcome: Outcome,
     /// Which checkers were off, over all seeds.
     pub excuses: Vec<Excuse>,
@@ -44,6 +51,8 @@ pub struct PoolSummary<'a> {
     pub cluster_size: Option<Vec<SizeFigures>>,
     /// `None` without servers.
     pub writes: Option<WriteFigures>,
+    /// For each seed, the most bytes that one server sent in each second; empty unless an expectation bounds that.
+    pub server_peaks: Vec<Vec<u64>>,
     /// The history of one seed.
     pub history: Option<Document>,
     /// `None`: the seeds were simulated.
@@ -64,7 +73,16 @@ impl<'a> Summary<'a> {
         if let Some(wan) = &mut wan {
             wan.outcome.met &= datacenters.iter().all(|it| it.outcome.met);
         }
-        Self { spec, datacenters, wan, routes: RouteFigures::all(&spec.datacenters, &routes) }
+        for (index, pool) in datacenters.iter_mut().chain(&mut wan).enumerate() {
+            let shown = pool.shown().filter(|_| pool.scenario.draws_per_seed());
+            pool.drawn = shown.and_then(|it| spec.for_seed(it.seed).pools().nth(index).cloned());
+        }
+        let routes = RouteFigures::all(&spec.datacenters, &routes);
+        let mut summary = Self { spec, datacenters, wan, routes };
+        let warning =
+            spec.shared_draws_warning().map(|text| Note { text, first_seed: 0, seeds: 0 });
+        summary.root_mut().outcome.notes.splice(..0, warning);
+        summary
     }
 
     /// The pool that has the verdict and the invariants of the whole scenario.
@@ -113,19 +131,30 @@ impl<'a> PoolSummary<'a> {
         let history = runs.iter_mut().find_map(|it| it.history.take());
         let writes: Vec<_> = runs.iter_mut().filter_map(|it| it.writes.take()).collect();
         let memberships = runs.iter_mut().map(|it| std::mem::take(&mut it.membership)).collect();
+        let traffic = runs
+            .iter()
+            .filter_map(|it| it.traffic.as_ref())
+            .filter(|_| traffic::is_bounded(scenario));
+        let server_peaks = Vec::from_iter(traffic.map(Traffic::peaks));
+        let drawn_restarts = runs.iter_mut().filter_map(|it| it.restarts.take()).collect();
         let (results, recoveries): (Vec<_>, Vec<_>) =
             runs.into_iter().map(|it| (it.result, it.recovery)).unzip();
         let counts = |_, objective: &Objective| {
             let readings = writes.iter().map(|it| it.impact.reading_for(objective));
-            Quantiles::of(readings.map(|it| Some(it.number(objective.measure))))
+            Quantiles::of(readings.map(|it| it.sample(objective.measure)))
         };
-        let outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
+        let mut outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
+        traffic::add_figures(scenario, &server_peaks, &mut outcome.expects);
         let (writes, under_serf) = (WriteFigures::of(writes), Vec::new());
         let cluster_size = Some(SizeFigures::all(&recoveries));
         Self {
             scenario,
+            drawn: None,
+            drawn_restarts,
             results,
             under_serf,
+            serf_expects: Vec::new(),
+            server_peaks,
             outcome,
             excuses: excuses.shares(),
             undecided: excuses.undecided,
@@ -137,6 +166,18 @@ impl<'a> PoolSummary<'a> {
             history,
             real: None,
         }
+    }
+
+    /// Keeps the results of the same seeds under Serf's rules. They do not change the verdict.
+    pub fn compare_with_serf(&mut self, serf: PoolSummary<'_>) {
+        if !serf.results.is_empty() {
+            (self.under_serf, self.serf_expects) = (serf.results, serf.outcome.expects);
+        }
+    }
+
+    /// The scenario as the seed of [`Self::shown`] has run it. Charts take their faults from it.
+    pub fn shown_scenario(&self) -> &Datacenter {
+        self.drawn.as_ref().unwrap_or(self.scenario)
     }
 
     /// The command that runs one seed again.

@@ -3,7 +3,9 @@
 use uwasa_core::time::SECOND;
 use uwasa_sim_scenario::{Datacenter, Nanos, TrafficBound};
 
+use super::metric_table::SERVER_PEAK;
 use super::metrics::Verdict;
+use super::outcome::{ExpectOutcome, Quantiles};
 use crate::observer::{Protocol, Sent};
 
 #[derive(Clone, Debug)]
@@ -64,9 +66,36 @@ impl Traffic {
         }
     }
 
+    /// For each second, the most that one server sent in it.
+    pub(super) fn peaks(&self) -> Vec<u64> {
+        let seconds = self.servers.iter().map(Vec::len).max().unwrap_or(0);
+        let peak = |second| self.servers.iter().filter_map(|it| it.get(second).copied()).max();
+        (0..seconds).map(|second| peak(second).unwrap_or(0)).collect()
+    }
+
     /// The most that one server sent in one second.
     pub(super) fn server_peak(&self) -> u64 {
         self.servers.iter().flatten().copied().max().unwrap_or(0)
+    }
+}
+
+/// Whether an expectation bounds what a server sends in one second.
+pub(super) fn is_bounded(pool: &Datacenter) -> bool {
+    pool.servers().is_some_and(|it| !it.traffic_bounds.is_empty())
+        || pool.figure_bounds.iter().any(|it| it.name == SERVER_PEAK.key)
+}
+
+/// Gives each `server_traffic` its peak over the seeds, for which a verdict has no field.
+pub(super) fn add_figures(pool: &Datacenter, peaks: &[Vec<u64>], expects: &mut [ExpectOutcome]) {
+    let bounds = pool.servers().map_or(&[][..], |it| &it.traffic_bounds);
+    let first = pool.expectations() - pool.figure_bounds.len() - bounds.len();
+    for (bound, expect) in bounds.iter().zip(&mut expects[first..]) {
+        let peak = |seed: &Vec<u64>| {
+            let seconds =
+                seed.iter().zip(0_u64..).filter(|(_, second)| second * SECOND >= bound.after);
+            Some(seconds.map(|(bytes, _)| *bytes).max().unwrap_or(0) as f64)
+        };
+        expect.figures = Some(Quantiles::of(peaks.iter().map(peak))).filter(|it| it.seeds > 0);
     }
 }
 

@@ -160,8 +160,18 @@ pub(super) fn conclude(
     // A large world and its document need not fit into memory together.
     drop((nodes, pool));
     let history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
-    let mut run =
-        PoolRun { result, excuses, rare, scalars, recovery, membership, writes, traffic, history };
+    let mut run = PoolRun {
+        result,
+        excuses,
+        rare,
+        scalars,
+        restarts: None,
+        recovery,
+        membership,
+        writes,
+        traffic,
+        history,
+    };
     figure_bounds::judge(datacenter, &mut run);
     run
 }

@@ -38,7 +38,7 @@ impl Options<'_> {
 /// Runs one seed to its end.
 #[must_use]
 pub fn run(spec: &Spec, seed: u64, options: &Options<'_>) -> Run {
-    Simulation::new(spec, seed, options).finish()
+    Simulation::new(&spec.for_seed(seed), seed, options).finish()
 }
 
 /// A run that the caller advances step by step.
@@ -55,7 +55,7 @@ enum Worlds<'a> {
 }
 
 impl<'a> Simulation<'a> {
-    /// The run at time zero.
+    /// The run at time zero. `spec` is the result of [`Spec::for_seed`].
     #[must_use]
     pub fn new(spec: &'a Spec, seed: u64, options: &Options<'a>) -> Self {
         Self::observed(spec, seed, options, None)
@@ -83,6 +83,7 @@ impl<'a> Simulation<'a> {
             options.plugin.is_some() || !spec.has_servers(),
             "a scenario with servers needs their plugin"
         );
+        assert!(!spec.draws_per_seed(), "the seed has not drawn its faults: call `Spec::for_seed`");
         let extra = extra_of(spec.pools().count() - 1);
         let root =
             |options| monitor::start(spec.root(), Setup::new(spec.root(), seed, 0), options, extra);
@@ -186,12 +187,15 @@ impl<'a> Simulation<'a> {
     /// Ends the run now, and judges.
     pub fn stop(self) -> Run {
         let Self { spec, seed, .. } = self;
-        match self.worlds {
+        let mut run = match self.worlds {
             Worlds::Single(world) => {
                 let only = monitor::finish(*world, spec.root(), seed);
                 Run { datacenters: vec![only], wan: None, routes: Vec::new() }
             }
             Worlds::Federated(wan) => wan.finish(seed),
-        }
+        };
+        let pools = run.datacenters.iter_mut().chain(&mut run.wan);
+        pools.zip(spec.pools()).for_each(|(run, pool)| run.note_faults(pool));
+        run
     }
 }

@@ -4,7 +4,7 @@ use uwasa_sim_base::{counted, grouped};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::LATE_VERDICTS;
 
-use super::{Check, Checks, Reading};
+use super::{Check, Checks, Reading, SideName};
 use crate::events::sendings;
 use crate::markup::{Page, escape};
 
@@ -13,7 +13,6 @@ pub(crate) const STYLE: &str = include_str!("../../assets/checks.css");
 /// The class and the word of a tag.
 type Tag = (&'static str, &'static str);
 const YES: Tag = ("pass", "yes");
-const NO: Tag = ("miss", "no");
 /// A split that is shorter than its detection is no fault of the cluster.
 const PARTLY: Tag = ("none", "partly");
 const NO_CASE: Tag = ("none", "–");
@@ -22,14 +21,17 @@ const NO_CASE: Tag = ("none", "–");
 pub(crate) fn list(page: &mut Page, pool: &PoolSummary<'_>, checks: &Checks) {
     let most = checks.mostly_noticed.as_ref().filter(|it| it.holds);
     let most = most.map(|it| format!("99 % of the pairs: {}", it.details));
+    // The checks are no expectations, so they must not look like a failure of a run that has passed.
+    let alarm = if pool.outcome.met { "none" } else { "miss" };
+    let no = (alarm, "no");
     page.raw("<ul class=\"checks\">\n");
-    item(page, &checks.kept, NO, "", None);
+    item(page, &checks.kept, no, "", None);
     item(page, &checks.noticed, PARTLY, "one side has not survived", most);
-    item(page, &checks.delivered, NO, "no event was sent during the split", None);
-    item(page, &checks.isolated, NO, "not checked", None);
-    item(page, &checks.merged, NO, "there was no repair", None);
-    false_positives(page, pool);
-    lost_events(page, pool);
+    item(page, &checks.delivered, no, "no event was sent during the split", None);
+    item(page, &checks.isolated, no, "not checked", None);
+    item(page, &checks.merged, no, "there was no repair", None);
+    false_positives(page, pool, alarm);
+    lost_events(page, pool, alarm);
     page.raw("</ul>\n");
 }
 
@@ -47,8 +49,11 @@ fn item(page: &mut Page, check: &Check, otherwise: Tag, no_case: &str, remark: O
     page.raw(format_args!("<b>{}{}</b>", first.to_uppercase(), escape(rest)));
     page.raw(format_args!("{}{}\n", if details.is_empty() { "" } else { ": " }, escape(details)));
     remark.iter().for_each(|it| page.element("small", it));
+    if tag.0 == "none" && check.all.is_some() {
+        page.element("small", "not an expectation");
+    }
     if !check.sides.is_empty() {
-        let side = |(name, it): &(String, Reading)| {
+        let side = |(SideName { name, .. }, it): &(SideName, Reading)| {
             format!("{name}: {}", if it.details.is_empty() { YES.1 } else { &it.details })
         };
         page.element(
@@ -60,10 +65,10 @@ fn item(page: &mut Page, check: &Check, otherwise: Tag, no_case: &str, remark: O
 }
 
 /// The checks above say only whether an event has reached its own side.
-fn lost_events(page: &mut Page, pool: &PoolSummary<'_>) {
+fn lost_events(page: &mut Page, pool: &PoolSummary<'_>, alarm: &'static str) {
     let lost = sendings(pool).iter().filter(|it| it.time(1_000).is_none()).count();
     if lost > 0 {
-        open(page, ("miss", "some"));
+        open(page, (alarm, "some"));
         let lost = counted(lost, "event");
         page.raw(format_args!(
             "<b>{lost}</b> had not reached all live nodes at the end</p></li>\n"
@@ -71,9 +76,9 @@ fn lost_events(page: &mut Page, pool: &PoolSummary<'_>) {
     }
 }
 
-fn false_positives(page: &mut Page, pool: &PoolSummary<'_>) {
+fn false_positives(page: &mut Page, pool: &PoolSummary<'_>, alarm: &'static str) {
     let (count, details) = pool.false_positives().unwrap_or_default();
-    open(page, if count == 0 { ("pass", "none") } else { ("miss", "some") });
+    open(page, if count == 0 { ("pass", "none") } else { (alarm, "some") });
     let noun = if count == 1 { "false positive" } else { "false positives" };
     page.raw(format_args!("<b>{}</b> {noun} {}\n", grouped(count), escape(&details)));
     let late = pool.values.iter().map(|it| it.count(LATE_VERDICTS)).max().unwrap_or(0);

@@ -9,7 +9,15 @@ use uwasa_sim_scenario::Scenario;
 use super::Reading;
 
 /// The names by rank; empty if the sides of the splits cannot be matched.
-pub(super) struct Sides(Vec<String>);
+pub(super) struct Sides(Vec<SideName>);
+
+#[derive(Clone)]
+pub(crate) struct SideName {
+    /// `the 6`, or the name of a zone or of the only host.
+    pub(crate) name: String,
+    /// `host4 and 5 others`, which scripts read.
+    pub(crate) hosts: String,
+}
 
 impl Sides {
     /// Sides are named by their hosts if those are always the same, and otherwise by their size.
@@ -19,21 +27,27 @@ impl Sides {
             sides.iter().map(|it| &it.hosts).eq(all[0].iter().map(|it| &it.hosts))
         };
         let is_uneven = |sides: &Vec<&Side>| matches!(sides[..], [small, large] if small.hosts.len() < large.hosts.len());
-        let name = |side: &&Side| {
-            let hosts = (0..scenario.members_len()).filter(|it| side.hosts.contains(*it));
-            crate::split::name(scenario, &Vec::from_iter(hosts)).0
+        let hosts = |side: &&Side| {
+            Vec::from_iter((0..scenario.members_len()).filter(|it| side.hosts.contains(*it)))
         };
         Self(if all.iter().all(is_like_first) {
-            all.iter().take(1).flatten().map(name).collect()
+            let groups = Vec::from_iter(all.iter().take(1).flatten().map(hosts));
+            let name = |index| SideName {
+                name: crate::split::side_name(scenario, &groups, index).0,
+                hosts: crate::split::name(scenario, &groups[index]).0,
+            };
+            (0..groups.len()).map(name).collect()
         } else if all.iter().all(is_uneven) {
-            vec!["the smaller side".into(), "the larger side".into()]
+            ["the smaller side", "the larger side"]
+                .map(|it| SideName { name: it.into(), hosts: it.into() })
+                .into()
         } else {
             Vec::new()
         })
     }
 
     /// The sides that have a reading.
-    pub(super) fn read(&self, read: &dyn Fn(usize) -> Option<Reading>) -> Vec<(String, Reading)> {
+    pub(super) fn read(&self, read: &dyn Fn(usize) -> Option<Reading>) -> Vec<(SideName, Reading)> {
         self.0
             .iter()
             .enumerate()

@@ -3,52 +3,86 @@
 use uwasa_sim_base::thousands;
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::outcome::{LONGEST, RequestFigures, ZoneFigures, host_in_zone};
-use uwasa_sim_scenario::Measure;
+use uwasa_sim_scenario::{Measure, Scale};
 
-use super::{ROWS_SHOWN, median, row, times};
+use super::figures::{median, times};
+use super::{ROWS_SHOWN, Row, Text, Tone, labelled};
 
 /// Most zones side by side.
 const COLUMNS: usize = 3;
 
-/// The table of zones, and the locks that were lost in the seed that the report shows.
-pub(super) fn by_zone(pool: &PoolSummary<'_>) -> Vec<String> {
-    let mut lines = Vec::new();
-    let Some(writes) = crate::zones::measured(pool) else { return lines };
-    for zones in writes.zones.chunks(COLUMNS) {
-        lines.extend(table(zones));
-    }
-    lines.push(match pool.results.len() {
+/// The table of zones, the table of requests, and the locks that were lost in the seed that the report shows.
+pub(super) fn by_zone(pool: &PoolSummary<'_>) -> Vec<Row> {
+    let Some(writes) = crate::zones::measured(pool) else { return Vec::new() };
+    let mut rows = Vec::from_iter(writes.zones.chunks(COLUMNS).flat_map(table));
+    let legend = match pool.results.len() {
         1 => format!("  {LONGEST}."),
         seeds => format!("  {LONGEST}: median (worst) of {seeds} seeds."),
-    });
-    lines.extend(requests(&writes.requests, pool.results.len()));
+    };
+    rows.push(Row::main(Text::toned(Tone::Faint, legend)));
+    // Without an outage, or without a fault that explains it, the latency is what clients notice.
+    let is_about_latency = !crate::zones::has_faults(pool.scenario)
+        || writes.seeds.iter().all(|it| it.impact.is_unharmed())
+        || pool
+            .scenario
+            .servers()
+            .iter()
+            .flat_map(|it| &it.objectives)
+            .any(|it| it.measure.scale() == Scale::Latency);
+    let requests = requests(&writes.requests, pool.results.len());
+    rows.extend(requests.into_iter().map(|it| it.main_if(is_about_latency)));
+    rows.extend(locks(pool));
+    rows
+}
+
+fn locks(pool: &PoolSummary<'_>) -> Vec<Row> {
     let shown = pool.shown().map_or(0, |it| it.seed);
     let lost = pool.locks_lost(shown);
     let (overlaps, more) = crate::overlaps::worst(pool);
+    // The table counts the losses. The story of the first one is the answer if the scenario asks nothing else.
+    let tells_first = pool.outcome.expects.is_empty();
+    let mut rows = Vec::new();
     if !lost.is_empty() || !overlaps.is_empty() {
-        lines.push(String::new());
+        rows.push(Row::new(tells_first || !overlaps.is_empty(), ""));
     }
     for (what, why) in overlaps {
-        lines.extend([row("lock overlap", what), row("", format!("why: {why}"))]);
+        rows.extend(
+            [labelled("lock overlap", what), labelled("", format!("why: {why}"))].map(Row::main),
+        );
     }
-    lines.extend(more.map(|more| row("", more)));
-    for lock in lost.iter().take(ROWS_SHOWN) {
+    rows.extend(more.map(|more| Row::main(labelled("", more))));
+    for (index, lock) in lost.iter().take(ROWS_SHOWN).enumerate() {
         let movement = lock.movement(|host| host_in_zone(pool.scenario, host));
-        lines.push(row("lock lost", format!("seed {shown}: {movement}")));
-        lines.push(row("", format!("why: {}", lock.why())));
+        let lines = [
+            labelled("lock lost", format!("seed {shown}: {movement}")),
+            labelled("", format!("why: {}", lock.why())),
+        ];
+        rows.extend(lines.map(|it| Row::new(tells_first && index == 0, it)));
     }
     if lost.len() > ROWS_SHOWN {
-        lines.push(row("", format!("and {} more in summary.json", lost.len() - ROWS_SHOWN)));
+        rows.push(Row::detail(labelled(
+            "",
+            format!("and {} more in summary.json", lost.len() - ROWS_SHOWN),
+        )));
     }
-    lines.push(String::new());
-    lines
+    rows
 }
 
-fn table(zones: &[ZoneFigures]) -> Vec<String> {
-    let line = |label: &str, cells: Vec<String>| {
-        let cells: String = cells.iter().map(|cell| format!("  {cell:<21}")).collect();
-        format!("  {label:<36}{cells}").trim_end().to_owned()
-    };
+/// A measure is a main row if it is about the availability of requests, or if something went wrong.
+fn is_main(zones: &[ZoneFigures], measure: Measure) -> bool {
+    use Measure::{DnsFailed, HttpFailed, ReadsUnavailable, WatchesUnavailable, WritesUnavailable};
+    let has_writers = zones.iter().any(|it| it.median_and_worst(WritesUnavailable).is_some());
+    let is_basic = matches!(
+        measure,
+        WritesUnavailable | ReadsUnavailable | WatchesUnavailable | Measure::LocksLost
+    ) || matches!(measure, DnsFailed | HttpFailed) && !has_writers;
+    let mut worst = zones.iter().filter_map(|zone| Some(zone.median_and_worst(measure)?[1]));
+    is_basic
+        || measure != Measure::ClientsAffected
+            && worst.any(|it| it.unresolved || it.value > 0 && !it.is_negligible)
+}
+
+fn table(zones: &[ZoneFigures]) -> Vec<Row> {
     let cell = |zone: &ZoneFigures, measure: Measure| match zone
         .median_and_worst(measure)
         .map(|both| both.map(|it| it.cell(measure)))
@@ -57,15 +91,28 @@ fn table(zones: &[ZoneFigures]) -> Vec<String> {
         Some([median, worst]) if median == worst => median,
         Some([median, worst]) => format!("{median} ({worst})"),
     };
-    let mut lines =
-        vec![line("what clients saw", zones.iter().map(ZoneFigures::heading).collect())];
+    let mut lines = vec![(None, Vec::from_iter(zones.iter().map(ZoneFigures::heading)))];
     for measure in ZoneFigures::headlines(zones) {
-        lines.push(line(measure.label(), zones.iter().map(|zone| cell(zone, measure)).collect()));
+        lines.push((Some(measure), zones.iter().map(|zone| cell(zone, measure)).collect()));
     }
-    lines
+    // A terminal gets columns that are no wider than their cells.
+    let widest =
+        |column: usize| lines.iter().map(|it| it.1[column].chars().count()).max().unwrap_or(0);
+    let widths = Vec::from_iter((0..zones.len()).map(widest));
+    let row = |(measure, cells): &(Option<Measure>, Vec<String>)| {
+        let line = |widths: &[usize]| {
+            let cells = cells.iter().zip(widths).map(|(cell, width)| format!("  {cell:<width$}"));
+            let label = measure.map_or("what clients saw", Measure::label);
+            format!("  {label:<36}{}", String::from_iter(cells)).trim_end().to_owned()
+        };
+        let tone = if measure.is_some() { Tone::Plain } else { Tone::Strong };
+        Row::new(measure.is_none_or(|it| is_main(zones, it)), line(&[21; COLUMNS]))
+            .on_screen(Text::toned(tone, line(&widths)))
+    };
+    lines.iter().map(row).collect()
 }
 
-fn requests(kinds: &[RequestFigures], seeds: usize) -> Vec<String> {
+fn requests(kinds: &[RequestFigures], seeds: usize) -> Vec<Row> {
     if kinds.is_empty() {
         return Vec::new();
     }
@@ -74,12 +121,14 @@ fn requests(kinds: &[RequestFigures], seeds: usize) -> Vec<String> {
     };
     let heading =
         if seeds == 1 { "requests after startup" } else { "requests after startup, all seeds" };
-    let head = [String::new(), line(heading, RequestFigures::LABELS.map(String::from))];
-    head.into_iter().chain(kinds.iter().map(|it| line(it.measure.label(), it.cells()))).collect()
+    let heading =
+        Text::toned(Tone::Strong, line(heading, RequestFigures::LABELS.map(String::from)));
+    let rows = kinds.iter().map(|it| Row::main(line(it.measure.label(), it.cells())));
+    [Row::blank(), Row::main(heading)].into_iter().chain(rows).collect()
 }
 
 /// Figures of the cluster as a whole.
-pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<String> {
+pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<Row> {
     let Some(writes) = &pool.writes else { return Vec::new() };
     let (again, over) = (&writes.writes_again_s, median(pool));
     let what = "from the loss of the leader to the next write of any client";
@@ -91,8 +140,19 @@ pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<String> {
     };
     let counts = [&writes.writes_acknowledged, &writes.requests_unanswered, &writes.leaders];
     let [acked, failed, terms] = counts.map(|it| thousands(it.median.unwrap_or_default(), 0));
-    let writes =
+    let written =
         format!("{acked} acknowledged; {failed} reads and writes failed or timed out{over}");
     let leaders = format!("{terms} term{} had a leader{over}", if terms == "1" { "" } else { "s" });
-    vec![row("leader failover", failover), row("writes", writes), row("leaders", leaders)]
+    // An expectation on the failover, or on the waits that it causes, shows it already.
+    let is_news = again.seeds > 0 && pool.outcome.expects.is_empty();
+    let has_writers =
+        writes.zones.iter().any(|it| it.median_and_worst(Measure::WritesUnavailable).is_some());
+    vec![
+        Row::new(is_news, labelled("leader failover", failover)),
+        Row::new(
+            has_writers && writes.writes_acknowledged.min == Some(0.0),
+            labelled("writes", written),
+        ),
+        Row::new(writes.leaders.min == Some(0.0), labelled("leaders", leaders)),
+    ]
 }

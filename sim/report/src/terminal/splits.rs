@@ -2,26 +2,53 @@
 
 use uwasa_sim_engine::results::PoolSummary;
 
-use super::row;
+use super::{Row, Text, Tone, labelled};
 use crate::split_checks::{Check, Checks, Reading, delivered_on_all_paths, timed};
 
-pub(super) fn lines(pool: &PoolSummary<'_>) -> Vec<String> {
-    let (label, checks) = match Checks::of(pool) {
+/// A check in the wording of a pipe and in that of a terminal, and whether it belongs to the one before it.
+struct Line {
+    holds: bool,
+    piped: String,
+    shown: String,
+    is_of_side: bool,
+}
+
+pub(super) fn rows(pool: &PoolSummary<'_>) -> Vec<Row> {
+    let (label, lines) = match Checks::of(pool) {
         Some(checks) => ("split checks", of_splits(checks)),
         None => {
             let what = "its events reached all nodes that had a path";
-            ("partial cut", Vec::from_iter(delivered_on_all_paths(pool).map(|it| line(what, &it))))
+            (
+                "partial cut",
+                Vec::from_iter(delivered_on_all_paths(pool).map(|it| line([what; 2], &it))),
+            )
         }
     };
-    (0..).zip(checks).map(|(index, text)| row(if index == 0 { label } else { "" }, text)).collect()
+    let mut rows = Vec::new();
+    if !lines.is_empty() {
+        let heading = Text::toned(Tone::Strong, format!("  {label}"))
+            .and(Tone::Faint, ", for information: a \"no\" does not fail the run");
+        rows.push(Row::main(heading).screen_only());
+    }
+    for (index, Line { holds, piped, shown, is_of_side }) in lines.into_iter().enumerate() {
+        let (tone, word) = if holds { (Tone::Good, "yes") } else { (Tone::Warning, "no ") };
+        let indent = if is_of_side { "    " } else { "" };
+        let piped =
+            labelled(if index == 0 { label } else { "" }, format!("{indent}{word} {piped}"));
+        let shown =
+            Text::toned(tone, format!("    {indent}{word}")).and(Tone::Plain, format!("  {shown}"));
+        rows.push(Row::main(piped).on_screen(shown));
+    }
+    rows
 }
 
-fn line(what: &str, Reading { holds, details, .. }: &Reading) -> String {
+fn line(names: [&str; 2], Reading { holds, details, .. }: &Reading) -> Line {
     let colon = if details.is_empty() { "" } else { ": " };
-    format!("{} {what}{colon}{details}", if *holds { "yes" } else { "no " })
+    let [piped, shown] = names.map(|name| format!("{name}{colon}{details}"));
+    Line { holds: *holds, piped, shown, is_of_side: false }
 }
 
-fn of_splits(mut checks: Checks) -> Vec<String> {
+fn of_splits(mut checks: Checks) -> Vec<Line> {
     // Scripts read the times at the start of this line, so the share follows them.
     if let Some(all) = checks.noticed.all.as_mut().filter(|it| !it.holds)
         && let Some(times) = timed(&checks.detection, "splits")
@@ -33,8 +60,11 @@ fn of_splits(mut checks: Checks) -> Vec<String> {
     let mut lines = Vec::new();
     for it in [checks.kept, checks.noticed, most, checks.delivered, checks.isolated, checks.merged]
     {
-        lines.extend(it.all.map(|all| line(it.name, &all)));
-        lines.extend(it.sides.iter().map(|(name, side)| format!("    {}", line(name, side))));
+        lines.extend(it.all.map(|all| line([it.name; 2], &all)));
+        lines.extend(it.sides.iter().map(|(side, reading)| Line {
+            is_of_side: true,
+            ..line([&side.hosts, &side.name], reading)
+        }));
     }
     lines
 }

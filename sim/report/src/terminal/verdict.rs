@@ -3,6 +3,7 @@
 use uwasa_sim_base::counted;
 use uwasa_sim_engine::results::Summary;
 
+use super::{Text, Tone};
 use crate::events::sendings;
 
 /// Of all scenarios of a command.
@@ -44,13 +45,16 @@ impl Verdict {
     }
 
     /// `is_complete`: every seed has run, and every file is written.
-    pub fn line(&self, is_complete: bool, snapshot_differs: bool) -> String {
+    pub fn line(&self, is_complete: bool, snapshot_differs: bool) -> Text {
+        let said = |tone, word: &str, rest: &str| {
+            Text::toned(tone, format!("verdict: {word}")).and(Tone::Plain, rest)
+        };
         let has_failed = self.missed + self.violated + self.exits > 0 || snapshot_differs;
         if !is_complete && !has_failed {
-            return "verdict: NONE, because the command did not finish".into();
+            return said(Tone::Warning, "NONE", ", because the command did not finish");
         }
         if self.inconclusive > 0 && !has_failed {
-            return "verdict: INCONCLUSIVE, because the machine was too busy".into();
+            return said(Tone::Warning, "INCONCLUSIVE", ", because the machine was too busy");
         }
         let all = counted(self.expectations, "expectation");
         let mut parts = vec![
@@ -75,6 +79,7 @@ impl Verdict {
         );
         parts.extend((self.exits > 0).then(|| counted(self.exits, "unexpected exit")));
         parts.extend(snapshot_differs.then(|| "the snapshot differs".into()));
-        format!("verdict: {} ({})", if has_failed { "FAIL" } else { "PASS" }, parts.join(", "))
+        let word = if has_failed { "FAIL" } else { "PASS" };
+        said(Tone::of_verdict(!has_failed), word, &format!(" ({})", parts.join(", ")))
     }
 }

@@ -1,5 +1,5 @@
 //! `cycle`: a fault that comes and goes. The phases and their targets are drawn when the scenario is read, each a fault of its
-//! own: all seeds meet the same ones, so what differs between them is the cluster's doing.
+//! own. The module `draws` decides whether all seeds meet the same ones.
 
 use std::ops::Range;
 
@@ -7,6 +7,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 
 use super::super::document::Value;
+use super::super::draws::Chance;
 use super::super::field::Field;
 use super::super::latency;
 use super::super::problem::Problems;
@@ -17,10 +18,9 @@ use crate::{Latency, Nanos, NodeIndex, Role, draw_latency};
 const PHASES_MAX: usize = 100_000;
 /// Most nodes that all of them name together: each phase has its own list.
 const NAMED_MAX: usize = 10_000_000;
-/// What phases are drawn from, a stream for each block and node.
-const KEY: [u8; 32] = [0; 32];
 
 /// How a fault comes and goes. The lengths are drawn as latencies are, each above 0.
+#[derive(Debug)]
 pub(crate) struct Rhythm {
     on: Latency,
     off: Latency,
@@ -28,7 +28,7 @@ pub(crate) struct Rhythm {
 }
 
 /// Which of a fault's nodes a phase affects.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Targets {
     All,
     /// Each node has its own phases, and begins with a quiet one.
@@ -151,7 +151,7 @@ impl Rhythm {
         &self,
         mut fault: Fault,
         duration: Nanos,
-        block: u64,
+        block: (u64, &Chance),
         field: &Field<'_>,
         problems: &mut Problems<'_>,
     ) -> Option<Vec<Fault>> {
@@ -184,17 +184,16 @@ impl Rhythm {
         named: &Named,
         unchanged: usize,
         time: Range<Nanos>,
-        block: u64,
+        (block, chance): (u64, &Chance),
         field: &Field<'_>,
         problems: &mut Problems<'_>,
     ) -> Option<Vec<Phase>> {
         let nodes = named.nodes();
+        if self.is_random(nodes.len()) {
+            chance.record(&format!("{block} {self:?} {nodes:?} {time:?}"));
+        }
         let series = |nodes: Vec<NodeIndex>, stream: NodeIndex| {
-            self.series(
-                nodes,
-                time.clone(),
-                Rng::from_seed_stream(KEY, block << 32 | u64::from(stream)),
-            )
+            self.series(nodes, time.clone(), chance.stream(block << 32 | u64::from(stream)))
         };
         let is_each = self.targets == Targets::Each;
         let most = (NAMED_MAX / if is_each { 1 } else { (nodes.len() + unchanged).max(1) })
@@ -213,6 +212,21 @@ impl Rhythm {
             return None;
         }
         Some(phases)
+    }
+
+    /// Whether two draws for this many nodes can differ.
+    fn is_random(&self, nodes: usize) -> bool {
+        let varies = |length: &Latency| match length {
+            Latency::Constant(_) => false,
+            Latency::Uniform { low, high } => low != high,
+            Latency::LogNormal { median, p99, .. } => median != p99,
+        };
+        let has_choice = match self.targets {
+            Targets::All | Targets::Each => false,
+            Targets::Pick(count) => count < nodes,
+            Targets::Shuffle => nodes > 1,
+        };
+        has_choice || varies(&self.on) || varies(&self.off)
     }
 
     /// The phases that these nodes share.

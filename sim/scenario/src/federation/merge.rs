@@ -3,7 +3,8 @@
 use super::super::document::{Entry, Item, Value};
 
 /// Keys that only the top of the file has.
-pub(super) const SHARED: [&str; 6] = ["title", "description", "seeds", "duration", "wan", "acl"];
+pub(super) const SHARED: [&str; 7] =
+    ["title", "description", "seeds", crate::draws::KEY, "duration", "wan", "acl"];
 /// Lists to which a datacenter adds its own blocks. It replaces any other list.
 const EXTENDED: [&str; 7] = ["service", "work", "fault", "expect", "link", "node", "unchecked"];
 

@@ -78,7 +78,7 @@ pub(super) fn document(
         ),
         ("network", at.table([("latency", at.text(LATENCY))])),
     ]);
-    for key in ["title", "description", "seeds", "duration", "series_bucket"] {
+    for key in ["title", "description", "seeds", crate::draws::KEY, "duration", "series_bucket"] {
         root.get(key).into_iter().for_each(|item| overlay(&mut pool, &at.entry(key, item.clone())));
     }
     if let Some(wan) = root.get("wan") {

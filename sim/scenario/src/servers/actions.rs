@@ -4,6 +4,7 @@ use uwasa_core::collections::Order as _;
 
 use super::repeat::Repeat;
 use super::{Action, ActionKind, Around, Failure, Hang, NewServer, Role, RoleFault, Servers};
+use crate::draws::Chance;
 use crate::fault::{Placed, read_at, read_end};
 use crate::field::{Field, Table};
 use crate::problem::Problems;
@@ -71,6 +72,7 @@ pub(super) fn read(
     faults: &[Field<'_>],
     operations: &[Field<'_>],
     around: &Around<'_>,
+    chance: &Chance,
     servers: &mut Servers,
     problems: &mut Problems<'_>,
 ) {
@@ -87,7 +89,7 @@ pub(super) fn read(
         let Some(mut table) = block.table("a block", problems) else { continue };
         let repeat = Repeat::read(&mut table);
         let Some(action) = action(table, keys, &around, servers, problems) else { continue };
-        let all = repeat.expand(action, number, around.duration, problems);
+        let all = repeat.expand(action, (number, chance), around.duration, problems);
         actions.extend(all.into_iter().flatten().map(|action| (block, action)));
     }
     for (block, action) in actions {

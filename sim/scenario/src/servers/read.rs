@@ -7,6 +7,7 @@ use super::{
     tokens,
 };
 use crate::document::Value;
+use crate::draws::Chance;
 use crate::fault::Placed;
 use crate::field::{Field, Table};
 use crate::problem::Problems;
@@ -44,7 +45,7 @@ pub(crate) fn read(
     duration: Option<Nanos>,
     names: &Names,
     specs: &[NodeSpec],
-    faults: &[Placed<Fault>],
+    (faults, chance): (&[Placed<Fault>], &Chance),
     federation: Option<&Federation>,
     problems: &mut Problems<'_>,
 ) -> Option<Servers> {
@@ -90,7 +91,7 @@ pub(crate) fn read(
         clients::position_of(key, &mut servers.keys);
     }
     let complete = problems.len() == before;
-    actions::read(&broken, &operations, &around, &mut servers, problems);
+    actions::read(&broken, &operations, &around, chance, &mut servers, problems);
     actions::link_faults(faults, &restarts, &around, &mut servers, problems);
     super::hazards::check_levels(&field, &servers, problems);
     super::guards::check(&field, &around, &servers, problems);

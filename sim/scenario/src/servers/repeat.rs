@@ -2,6 +2,7 @@
 
 use super::{Action, ActionKind};
 use crate::Nanos;
+use crate::draws::Chance;
 use crate::fault::phases::{self, Named, Phase};
 use crate::field::{Field, Table};
 use crate::problem::Problems;
@@ -29,7 +30,7 @@ impl<'a> Repeat<'a> {
     pub(super) fn expand(
         &self,
         action: Action,
-        block: u64,
+        (block, chance): (u64, &Chance),
         duration: Option<Nanos>,
         problems: &mut Problems<'_>,
     ) -> Option<Vec<Action>> {
@@ -54,7 +55,8 @@ impl<'a> Repeat<'a> {
         let named = Named::Hosts(action.hosts.clone());
         let rhythm = phases::read(cycle, Some(&named), problems)?;
         let time = action.at..action.until.or(duration)?;
-        let phases = rhythm.phases(&named, 0, time, FIRST_BLOCK + block, cycle, problems)?;
+        let phases =
+            rhythm.phases(&named, 0, time, (FIRST_BLOCK + block, chance), cycle, problems)?;
         let of =
             |Phase { at, until, nodes }| Action { at, until: Some(until), hosts: nodes, ..action };
         Some(phases.into_iter().map(of).collect())

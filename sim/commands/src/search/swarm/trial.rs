@@ -63,7 +63,7 @@ impl Trial {
         twice: bool,
         earliest_end: Nanos,
     ) -> (Self, Coverage) {
-        let reached = Cell::new(0);
+        let (spec, reached) = (&*spec.for_seed(seed), Cell::new(0));
         let once = |unchecked| {
             // The second run has no checkers, and ends where the first one did.
             let (end, duration) = (reached.replace(0).max(earliest_end), spec.root().duration);

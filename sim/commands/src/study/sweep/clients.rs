@@ -22,8 +22,9 @@ pub(super) struct Zone {
     pub(super) name: String,
     /// The keys of the figures that are only lower bounds.
     pub(super) unresolved: Vec<String>,
+    /// `None`: the run has no sample of it.
     #[serde(flatten)]
-    pub(super) figures: BTreeMap<String, f64>,
+    pub(super) figures: BTreeMap<String, Option<f64>>,
 }
 
 impl ClientRow {
@@ -33,7 +34,7 @@ impl ClientRow {
             let (mut figures, mut unresolved) = (BTreeMap::new(), Vec::new());
             for measure in &zone.measures {
                 let reading = writes.impact.reading(*measure, Some(&zone.name), None);
-                figures.insert(measure.json_key(), reading.number(*measure));
+                figures.insert(measure.json_key(), reading.sample(*measure));
                 unresolved.extend(reading.unresolved.then(|| measure.json_key()));
             }
             zones.push(Zone { name: zone.name.clone(), unresolved, figures });
@@ -72,7 +73,11 @@ impl RouteRow {
                     slowest_answer_s: route.slowest_answer.map(seconds),
                     slowest_failure_s: route.slowest_failure.map_or(0.0, seconds),
                     outage_s: seconds(route.outage),
-                    recovery_s: route.recovery.or((route.failed == 0).then_some(0)).map(seconds),
+                    recovery_s: route
+                        .recovery
+                        .or((route.failed == 0).then_some(0))
+                        .filter(|_| !route.never_recovered)
+                        .map(seconds),
                 });
             }
         }

@@ -208,7 +208,10 @@ impl Collector {
             let subject = &Subject::Zone(zone.name.clone());
             for measure in Measure::ALL {
                 let Some(value) = zone.figures.get(&measure.json_key()) else { continue };
-                self.add(subject, measure.key(), Unit::of(*measure), *value);
+                // Earlier releases stored a missing sample as an unresolved zero.
+                let value =
+                    value.filter(|it| *it > 0.0 || !zone.unresolved.contains(&measure.json_key()));
+                self.add(subject, measure.key(), Unit::of(*measure), value);
             }
             self.add(subject, UNRESOLVED, Unit::Count, count(zone.unresolved.len()));
         }

@@ -27,6 +27,8 @@ pub(super) struct Locks {
     /// For each key, the client and the position in `lost` of the losses since it was last acquired.
     vacant: BTreeMap<u32, Vec<(u32, usize)>>,
     lost: Vec<LostLock>,
+    /// Whether any client has acquired any lock.
+    pub(super) was_acquired: bool,
 }
 
 impl Locks {
@@ -39,6 +41,7 @@ impl Locks {
             working: BTreeMap::new(),
             vacant: BTreeMap::new(),
             lost: Vec::new(),
+            was_acquired: false,
         }
     }
 
@@ -65,6 +68,7 @@ impl Locks {
         let stop = match step {
             LockStep::Waiting => return,
             LockStep::Acquired => {
+                self.was_acquired = true;
                 for (_, index) in self.vacant.remove(&id.0).unwrap_or_default() {
                     self.lost[index].next = Some((at, host));
                 }

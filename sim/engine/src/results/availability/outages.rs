@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use uwasa_core::collections::Order as _;
-use uwasa_sim_scenario::{Measure, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Measure, Nanos, NodeIndex, Scale};
 
 use crate::results::metrics::impact::{Outage, Zone};
+use crate::results::metrics::{Latencies, Requests};
 
 /// What is wrong with a result.
 #[derive(Clone, Copy, Default)]
@@ -32,6 +33,8 @@ struct Span {
     error: String,
     /// The latest requests had no result at all, so `until` is the end of the known outage.
     unknown: bool,
+    /// The client has had an error or a wrong answer, and has not merely waited.
+    has_failed: bool,
 }
 
 /// Whose results a track follows.
@@ -50,6 +53,10 @@ pub(super) struct Track {
     /// The time of its first good result. Until then, the cluster may still bootstrap and register its services.
     proven: Option<Nanos>,
     open: Option<Box<Span>>,
+    /// The longest that it has waited for a good result without an error.
+    slowest: Nanos,
+    /// The requests before its first good result, by the measure of their latency. They count if it never has one.
+    startup: Option<Box<(Measure, Requests)>>,
 }
 
 impl Track {
@@ -59,7 +66,13 @@ impl Track {
         host: NodeIndex,
         client: u32,
     ) -> Self {
-        Self { owner: Owner { measure, service, host, client }, proven: None, open: None }
+        Self {
+            owner: Owner { measure, service, host, client },
+            proven: None,
+            open: None,
+            slowest: 0,
+            startup: None,
+        }
     }
 
     pub(super) const fn is_open(&self) -> bool {
@@ -74,9 +87,17 @@ impl Track {
     pub(super) fn suffer(&mut self, from: Nanos, until: Nanos, symptom: Symptom<'_>) {
         let span = self.open.get_or_insert_with(|| {
             let error = symptom.error.unwrap_or_default().to_owned();
-            Box::new(Span { from, until, instances: None, error, unknown: false })
+            Box::new(Span {
+                from,
+                until,
+                instances: None,
+                error,
+                unknown: false,
+                has_failed: false,
+            })
         });
         (span.until, span.unknown) = (until, false);
+        span.has_failed |= symptom.error.is_some() || symptom.instance.is_some();
         if let Some(instance) = symptom.instance {
             span.instances.get_or_insert([instance; 2])[1] = instance;
         }
@@ -98,11 +119,30 @@ pub(super) struct Collector {
     pub(super) first_fault: Nanos,
     /// With each span, whether it is unresolved.
     spans: Vec<(Owner, Span, bool)>,
+    /// The longest that an agent holds a request while it looks for a leader.
+    held_max: Nanos,
+    /// The zones and measures that have had a result.
+    sampled: BTreeSet<(u16, Measure)>,
+    pub(super) latencies: Latencies,
 }
 
 impl Collector {
-    pub(super) fn new(zones: Vec<Zone>, zone_of: Vec<u16>, first_fault: Option<Nanos>) -> Self {
-        Self { zones, zone_of, first_fault: first_fault.unwrap_or(Nanos::MAX), spans: Vec::new() }
+    pub(super) fn new(
+        zones: Vec<Zone>,
+        zone_of: Vec<u16>,
+        first_fault: Option<Nanos>,
+        held_max: Nanos,
+        duration: Nanos,
+    ) -> Self {
+        Self {
+            zones,
+            zone_of,
+            first_fault: first_fault.unwrap_or(Nanos::MAX),
+            spans: Vec::new(),
+            held_max,
+            sampled: BTreeSet::new(),
+            latencies: Latencies::new(duration),
+        }
     }
 
     pub(super) fn zone_of(&mut self, host: NodeIndex) -> &mut Zone {
@@ -119,10 +159,20 @@ impl Collector {
     }
 
     /// Counts a request under the measure of its latency, unless it began during the client's startup.
-    pub(super) fn count(&mut self, track: &Track, measure: Measure, request: Request) {
-        if request.began >= self.end_of_startup(track) {
-            let requests = self.zone_of(track.owner.host).requests.entry(measure).or_default();
-            requests.add(request.took.map(|it| it / 1_000), request.has_failed);
+    pub(super) fn count(&mut self, track: &mut Track, measure: Measure, request: Request) {
+        let Request { began, took, has_failed } = request;
+        let micros = took.map(|it| it / 1_000);
+        if began >= self.end_of_startup(track) {
+            self.zone_of(track.owner.host)
+                .requests
+                .entry(measure)
+                .or_default()
+                .add(micros, has_failed);
+            took.into_iter().for_each(|took| self.latencies.add(measure, began, took, has_failed));
+        } else if !track.is_proven() {
+            let startup =
+                track.startup.get_or_insert_with(|| Box::new((measure, Requests::default())));
+            startup.1.add(micros, has_failed);
         }
     }
 
@@ -130,7 +180,11 @@ impl Collector {
     pub(super) fn recover(&mut self, track: &mut Track, at: Nanos) {
         if let Some(span) = track.open.as_mut().filter(|span| !span.unknown) {
             span.until = at;
+            if track.proven.is_some() && !span.has_failed {
+                track.slowest = track.slowest.max(at.saturating_sub(span.from));
+            }
         }
+        track.startup = None;
         self.interrupt(track);
         track.proven.get_or_insert(at);
     }
@@ -145,14 +199,33 @@ impl Collector {
         }
     }
 
-    /// The run is over. A startup that never ended counts in full.
+    /// The run is over. A startup that never ended counts in full, and so do its requests.
+    ///
+    /// A request that is merely under way counts with its wait so far, and is no outage without an end. It is under way until
+    /// it has waited longer than an agent holds it, and more than twice as long as the client's slowest good one.
     pub(super) fn abandon(&mut self, track: Track) {
-        self.spans.extend(track.open.map(|span| (track.owner, *span, true)));
+        let Track { owner, proven, open, slowest, startup } = track;
+        if let Some((measure, requests)) = startup.map(|it| *it) {
+            let counted = self.zone_of(owner.host).requests.entry(measure).or_default();
+            *counted = Requests::merged([&*counted, &requests].into_iter());
+        }
+        if proven.is_some() {
+            self.sampled.insert((self.zone_of[owner.host as usize], owner.measure));
+        }
+        let Some(span) = open else { return };
+        let is_under_way = proven.is_some()
+            && !span.has_failed
+            && span.until.saturating_sub(span.from) <= self.held_max.max(slowest.saturating_mul(2));
+        self.spans.push((owner, *span, !is_under_way));
     }
 
     /// Merges the spans that overlap within a zone. `services`: their names.
     pub(super) fn finish(self, services: &[String]) -> (Vec<Zone>, Vec<Outage>) {
-        let Self { mut zones, zone_of, mut spans, .. } = self;
+        let Self { mut zones, zone_of, mut spans, mut sampled, .. } = self;
+        sampled.extend(spans.iter().map(|(it, ..)| (zone_of[it.host as usize], it.measure)));
+        (0..)
+            .zip(&mut zones)
+            .for_each(|(index, zone)| mark_unsampled(zone, &|it| sampled.contains(&(index, it))));
         let mut affected = BTreeSet::new();
         let group = |it: &Owner| (zone_of[it.host as usize], it.measure, it.service);
         spans.order_by_key(|(owner, span, _)| (group(owner), span.from));
@@ -189,6 +262,16 @@ impl Collector {
         outages.order_by_key(|outage| outage.from);
         (zones, outages)
     }
+}
+
+/// Notes the outages that no client of the zone had a result for. Without any result, no client can be called unaffected.
+fn mark_unsampled(zone: &mut Zone, is_sampled: &dyn Fn(Measure) -> bool) {
+    let has_results = zone.measures.iter().any(|it| is_sampled(*it));
+    let lacks = |it: &Measure| {
+        let is_of_clients = it.scale() == Scale::Outage && *it != Measure::LockHandover;
+        is_of_clients && !is_sampled(*it) || *it == Measure::ClientsAffected && !has_results
+    };
+    zone.unsampled = zone.measures.iter().copied().filter(lacks).collect();
 }
 
 /// Covers both, and describes the client that suffered longer.

@@ -5,15 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_core::time::SECOND;
 use uwasa_sim_scenario::{Measure, Nanos, NodeIndex, Servers, Watched};
 
 use super::outages::{Collector, Request, Symptom, Track};
-use super::{SLOW, failure};
+use super::{SLOW, failure, held_max};
 use crate::fact::{Moment, ServerFact, Version, Watch};
-
-/// The time for a cut link to break and for a dial to time out.
-const REROUTE: Nanos = 10 * SECOND;
 
 #[derive(Debug)]
 pub(super) struct Watches {
@@ -32,7 +28,7 @@ pub(super) struct Watches {
 impl Watches {
     pub(super) fn new(plan: &Servers, hosts: usize) -> Self {
         Self {
-            held_max: plan.agent.rpc_hold_timeout.saturating_add(REROUTE),
+            held_max: held_max(plan),
             changes: BTreeMap::new(),
             quorum: vec![(false, 0); hosts],
             tracks: BTreeMap::new(),
@@ -121,14 +117,14 @@ impl Watches {
     }
 
     pub(super) fn finish(self, collector: &mut Collector) {
-        for (key, track) in self.tracks {
-            count_undelivered(&track, self.behind.get(&key).copied(), collector);
+        for (key, mut track) in self.tracks {
+            count_undelivered(&mut track, self.behind.get(&key).copied(), collector);
             collector.abandon(track);
         }
     }
 }
 
-fn count_undelivered(track: &Track, behind: Option<Nanos>, collector: &mut Collector) {
+fn count_undelivered(track: &mut Track, behind: Option<Nanos>, collector: &mut Collector) {
     if let Some(began) = behind {
         collector.count(
             track,

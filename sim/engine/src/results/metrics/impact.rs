@@ -46,6 +46,9 @@ pub struct Zone {
     pub(crate) requests: BTreeMap<Measure, Requests>,
     /// By service, the fewest passing instances that a watcher saw.
     pub(crate) fewest_instances: BTreeMap<String, u64>,
+    /// The measures of outages and locks for which its clients never had a result, such as wrong answers without any answer.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) unsampled: Vec<Measure>,
 }
 
 /// A period in which clients in a zone could not write, read or watch, or got wrong answers about a service.
@@ -159,8 +162,10 @@ pub enum SessionCause {
 pub struct Reading {
     /// Microseconds, a count, or the millionths of a share.
     pub value: u64,
-    /// The outage had not ended, so `value` is a lower bound.
+    /// The outage had not ended, so `value` is a lower bound. It is also set if there is no sample.
     pub unresolved: bool,
+    /// Nothing was measured, so `value` means nothing.
+    pub(crate) is_missing: bool,
     /// Of a share, the size of the whole.
     pub(crate) out_of: u64,
     /// Nothing happened that clients would call an outage.
@@ -183,6 +188,11 @@ impl Impact {
         };
         let locks = self.locks_lost.iter().filter(|it| counts(it.zone, &it.key));
         let mut floor = Reading::default();
+        let mut asked =
+            self.zones_named(zone).filter(|it| it.measures.contains(&measure)).peekable();
+        if asked.peek().is_some() && asked.all(|it| it.unsampled.contains(&measure)) {
+            return Reading::MISSING;
+        }
         if measure == Measure::LocksLost {
             return Reading { value: locks.count() as u64, ..floor };
         }
@@ -204,7 +214,10 @@ impl Impact {
         if measure == Measure::FewestInstances {
             let all = zones.flat_map(|it| &it.fewest_instances);
             let seen = all.filter(|(name, _)| subject.is_none_or(|it| it == *name));
-            return Reading { value: seen.map(|(_, fewest)| *fewest).min().unwrap_or(0), ..floor };
+            return seen
+                .map(|(_, fewest)| *fewest)
+                .min()
+                .map_or(Reading::MISSING, |value| Reading { value, ..floor });
         }
         if measure == Measure::WritesUnavailable {
             floor.value = zones.map(|it| it.slowest_write).max().unwrap_or(0);
@@ -224,11 +237,19 @@ impl Impact {
         self.reading(*measure, zone.as_deref(), subject.as_deref())
     }
 
-    /// It is unresolved if no request was measured.
     fn latency(&self, measure: Measure, zone: Option<&str>, ppm: u32) -> Reading {
         let requests = self.zones_named(zone).filter_map(|it| it.requests.get(&measure));
-        let value = Requests::merged(requests).quantile(ppm);
-        Reading { value: value.unwrap_or(0), unresolved: value.is_none(), ..Reading::default() }
+        let value = Requests::merged(requests).latency(measure, ppm);
+        value.map_or(Reading::MISSING, |value| Reading { value, ..Reading::default() })
+    }
+
+    /// Whether no client had an outage or lost a lock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unharmed(&self) -> bool {
+        self.outages.iter().all(Outage::is_negligible)
+            && self.locks_lost.is_empty()
+            && self.overlaps.is_empty()
     }
 
     fn zones_named(&self, name: Option<&str>) -> impl Iterator<Item = &Zone> {
@@ -249,17 +270,29 @@ impl Outage {
 }
 
 impl Reading {
+    const MISSING: Self =
+        Self { value: 0, unresolved: true, is_missing: true, out_of: 0, is_negligible: false };
+
     /// The share of some parts in their wholes. It is rounded up, so that one failure is never none.
     fn share(pairs: impl Iterator<Item = (u64, u64)>) -> Self {
         let (part, out_of) = pairs.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-        let value = (part * u64::from(PPM)).div_ceil(out_of.max(1));
-        Self { value, out_of, unresolved: out_of == 0, is_negligible: false }
+        if out_of == 0 {
+            return Self::MISSING;
+        }
+        Self { value: (part * u64::from(PPM)).div_ceil(out_of), out_of, ..Self::default() }
     }
 
     /// Orders readings from the best to the worst.
     pub fn severity(self, measure: Measure) -> (bool, u64, bool) {
         let value = if measure == Measure::FewestInstances { !self.value } else { self.value };
-        (!self.is_negligible, value, self.unresolved)
+        (!self.is_negligible, if self.is_missing { u64::MAX } else { value }, self.unresolved)
+    }
+
+    /// [`Self::number`], or `None` if nothing was measured. Such a run must rank as the worst, and not as zero.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sample(self, measure: Measure) -> Option<f64> {
+        (!self.is_missing).then(|| self.number(measure))
     }
 
     /// In seconds, as a count, or from 0 to 1.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use uwasa_sim_base::PPM;
+use uwasa_sim_scenario::Measure;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Requests {
@@ -39,8 +40,14 @@ impl Requests {
         all
     }
 
+    /// A quantile of the latency under this measure. `None`: no request succeeded, and the time until an error is no latency.
+    pub(crate) fn latency(&self, measure: Measure, ppm: u32) -> Option<u64> {
+        // An update that has failed at first has a time only if it was delivered in the end.
+        self.quantile(ppm).filter(|_| self.failed < self.count || measure == Measure::WatchLatency)
+    }
+
     /// The nearest-rank quantile in microseconds; `None`: there is no sample.
-    pub(crate) fn quantile(&self, ppm: u32) -> Option<u64> {
+    fn quantile(&self, ppm: u32) -> Option<u64> {
         let total: u64 = self.latencies.iter().map(|it| it.1).sum();
         let mut left = (total * u64::from(ppm)).div_ceil(PPM.into());
         self.latencies.iter().find_map(|(micros, times)| {

@@ -2,6 +2,7 @@
 
 use uwasa_sim_scenario::Nanos;
 
+use super::Latencies;
 use super::impact::Impact;
 use super::servers::ServerHistory;
 
@@ -22,6 +23,8 @@ pub struct Writes {
     pub again: Vec<Option<Nanos>>,
     /// What the clients in each zone experienced.
     pub impact: Impact,
+    #[doc(hidden)]
+    pub latencies: Latencies,
     /// The history of its servers, if one was recorded.
     pub history: Option<ServerHistory>,
 }

@@ -77,7 +77,7 @@ impl Serialize for ZoneFigures {
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("name", &self.name)?;
         for (measure, readings) in &self.readings {
-            let quantiles = Quantiles::of(readings.iter().map(|it| Some(it.number(*measure))));
+            let quantiles = Quantiles::of(readings.iter().map(|it| it.sample(*measure)));
             let unresolved = readings.iter().filter(|it| it.unresolved).count();
             map.serialize_entry(&measure.json_key(), &Figure { quantiles, unresolved })?;
         }
@@ -97,9 +97,10 @@ impl ZoneFigures {
 }
 
 impl Reading {
-    /// `61.2 s`, `≥ 61.2 s`, `4.2 ms`, `2`, `2 of 5` or `0.3 %`.
+    /// `61.2 s`, `≥ 61.2 s`, `4.2 ms`, `2`, `2 of 5`, `0.3 %` or `no data`.
     pub(crate) fn words(self, measure: Measure) -> String {
         match measure.scale() {
+            _ if self.is_missing => "no data".into(),
             Scale::Count => self.value.to_string(),
             Scale::Share if measure == Measure::ClientsAffected => {
                 format!("{} of {}", self.value * self.out_of / u64::from(PPM), self.out_of)

@@ -28,7 +28,7 @@ impl RequestFigures {
             let zones = seeds.iter().flat_map(|seed| &seed.impact.zones);
             let all = Requests::merged(zones.filter_map(|zone| zone.requests.get(&measure)));
             let [p50_s, p90_s, p99_s, max_s] =
-                [500_000, 900_000, P99, PPM].map(|it| Some(all.quantile(it)? as f64 / 1e6));
+                [500_000, 900_000, P99, PPM].map(|it| Some(all.latency(measure, it)? as f64 / 1e6));
             let Requests { count, failed, .. } = all;
             (count > 0).then_some(Self { measure, count, failed, p50_s, p90_s, p99_s, max_s })
         };

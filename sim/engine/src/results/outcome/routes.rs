@@ -23,6 +23,8 @@ pub struct RouteFigures {
     slowest_failure_s: Quantiles,
     outage_s: Quantiles,
     recovery_s: Quantiles,
+    /// The seeds in which an outage had not ended.
+    unresolved: usize,
     /// The outages of each seed.
     #[serde(skip)]
     pub periods: Vec<Vec<(Nanos, Nanos)>>,
@@ -56,7 +58,14 @@ impl RouteFigures {
                     slowest_answer_s: over(|it| it.slowest_answer),
                     slowest_failure_s: over(|it| it.slowest_failure),
                     outage_s: over(|it| (it.failed > 0).then_some(it.outage)),
-                    recovery_s: over(|it| it.recovery),
+                    recovery_s: Quantiles::of(routes().filter_map(|it| {
+                        if it.never_recovered {
+                            Some(None)
+                        } else {
+                            it.recovery.map(|time| Some(seconds(time)))
+                        }
+                    })),
+                    unresolved: routes().filter(|it| it.is_unresolved).count(),
                     periods: routes().map(|it| it.periods.clone()).collect(),
                 });
             }
@@ -79,10 +88,14 @@ impl RouteFigures {
             |it: &Quantiles| if it.seeds == 0 { "–".to_owned() } else { figure(it.max, 2, " s") };
         let share = 100.0 * self.failed as f64 / self.requests.max(1) as f64;
         [
-            if self.failed == 0 { "none".to_owned() } else { format!("{share:.1} %") },
+            match (self.requests, self.failed) {
+                (0, _) => "no data".to_owned(),
+                (_, 0) => "none".to_owned(),
+                _ => format!("{share:.1} %"),
+            },
             worst(&self.slowest_answer_s),
             worst(&self.slowest_failure_s),
-            worst(&self.outage_s),
+            format!("{}{}", if self.unresolved > 0 { "≥ " } else { "" }, worst(&self.outage_s)),
             worst(&self.recovery_s),
         ]
     }

@@ -156,7 +156,9 @@ fn objective(
     let figures =
         if objective.measure.is_time() { times(results, index) } else { counts(index, objective) };
     let words = |value: Option<f64>| match value {
-        None if scale != Scale::Outage => "not measured".to_owned(),
+        None if scale != Scale::Outage || counts(index, objective).never == figures.never => {
+            "not measured".to_owned()
+        }
         None => "did not end".to_owned(),
         Some(count) if scale == Scale::Count => format!("{count}"),
         Some(share) if scale == Scale::Share => format!("{} %", trimmed(100.0 * share, 2)),

@@ -1,0 +1,127 @@
+//! What each expectation is about, which decides the unit of its figure and the chart that shows it.
+
+use uwasa_sim_base::{seconds, thousands, trimmed};
+use uwasa_sim_engine::results::metric_table::{Metric, Unit};
+use uwasa_sim_engine::results::outcome::ExpectOutcome;
+use uwasa_sim_scenario::{
+    Datacenter, Expect, ExpectKind, FigureBound, Objective, TrafficBound, WritesAgain,
+};
+
+/// An `[[expect]]` block of any kind.
+#[derive(Clone, Copy)]
+pub(super) enum Subject<'a> {
+    Gossip(&'a Expect),
+    Failover(&'a WritesAgain),
+    Objective(&'a Objective),
+    Traffic(&'a TrafficBound),
+    Figure(&'a FigureBound),
+}
+
+impl<'a> Subject<'a> {
+    /// In the order of the verdicts.
+    pub(super) fn all(pool: &'a Datacenter) -> Vec<Self> {
+        let mut all = Vec::from_iter(pool.expects.iter().map(Self::Gossip));
+        if let Some(servers) = pool.servers() {
+            all.extend(servers.expects.iter().map(Self::Failover));
+            all.extend(servers.objectives.iter().map(Self::Objective));
+            all.extend(servers.traffic_bounds.iter().map(Self::Traffic));
+        }
+        all.extend(pool.figure_bounds.iter().map(Self::Figure));
+        all
+    }
+
+    /// Its line in the file; 0: it is from `--set`.
+    pub(super) const fn line(self) -> usize {
+        match self {
+            Self::Gossip(it) => it.line,
+            Self::Failover(it) => it.line,
+            Self::Objective(it) => it.line,
+            Self::Traffic(it) => it.line,
+            Self::Figure(it) => it.line,
+        }
+    }
+
+    /// The unit of [`ExpectOutcome::figures`].
+    pub(super) fn unit(self) -> Unit {
+        match self {
+            Self::Gossip(Expect { kind: ExpectKind::NoFalseFailures, .. }) => Unit::Count,
+            Self::Gossip(_) | Self::Failover(_) => Unit::Seconds,
+            Self::Objective(it) => Unit::of(it.measure),
+            Self::Traffic(_) => Unit::BytesPerSecond,
+            Self::Figure(it) => Metric::named(it.name).unit,
+        }
+    }
+
+    /// The lower and the upper bound in that unit, for the expectations that bound a figure of each seed.
+    pub(super) fn bounds(self) -> [Option<f64>; 2] {
+        match self {
+            Self::Gossip(Expect { kind: ExpectKind::NoFalseFailures, .. }) => [None, Some(0.0)],
+            Self::Gossip(_) => [None, None],
+            Self::Failover(it) => [None, Some(seconds(it.within))],
+            Self::Objective(it) => [it.at_least, it.at_most].map(|bound| {
+                let scale = match it.measure {
+                    measure if measure.is_time() => 1e9,
+                    measure if measure.is_count() => 1.0,
+                    _ => 1e6,
+                };
+                Some(bound? as f64 / scale)
+            }),
+            Self::Traffic(it) => [None, Some(it.at_most as f64)],
+            Self::Figure(it) => [it.at_least, it.at_most],
+        }
+    }
+
+    /// Whether the seed with the lowest value is the one that is nearest to a miss.
+    pub(super) fn is_lower_worse(self) -> bool {
+        matches!(self.bounds(), [Some(_), None])
+    }
+
+    /// The median and the worst value over the seeds; `None`: it measures no number.
+    pub(super) fn median_and_worst(self, outcome: &ExpectOutcome) -> Option<[String; 2]> {
+        let it = outcome.figures.as_ref().filter(|it| it.seeds > 0)?;
+        let worst = if self.is_lower_worse() && it.never == 0 { it.min } else { it.max };
+        Some([it.median, worst].map(|value| brief(value, self.unit())))
+    }
+}
+
+/// A figure in few characters: `3 ms`, `13.5 s`, `34 kB/s`, `never`.
+pub fn brief(value: Option<f64>, unit: Unit) -> String {
+    let Some(value) = value else {
+        return match unit {
+            Unit::Duration => "no end",
+            Unit::Latency | Unit::Share | Unit::Count => "no data",
+            Unit::Seconds | Unit::Mean | Unit::Percent | Unit::PerSecond | Unit::BytesPerSecond => {
+                "never"
+            }
+        }
+        .into();
+    };
+    match unit {
+        Unit::Seconds | Unit::Duration | Unit::Latency => match value {
+            0.0 => "0 s".into(),
+            ..0.000_95 => format!("{} ms", trimmed(1e3 * value, 2)),
+            ..0.999_5 => format!("{:.0} ms", 1e3 * value),
+            ..9.995 => format!("{value:.2} s"),
+            _ => format!("{} s", thousands(value, 1)),
+        },
+        Unit::Share => format!("{} %", trimmed(100.0 * value, 2)),
+        Unit::BytesPerSecond if value >= 1e6 => format!("{} MB/s", trimmed(value / 1e6, 1)),
+        Unit::BytesPerSecond if value >= 1e4 => format!("{} kB/s", trimmed(value / 1e3, 1)),
+        Unit::Count | Unit::Mean | Unit::Percent | Unit::PerSecond | Unit::BytesPerSecond => {
+            thousands(value, unit.decimals()) + unit.suffix()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_keeps_its_significant_digits() {
+        let times =
+            [0.0, 0.000_4, 0.003, 0.999_9, 3.2, 13.47].map(|it| brief(Some(it), Unit::Seconds));
+        assert_eq!(times, ["0 s", "0.4 ms", "3 ms", "1.00 s", "3.20 s", "13.5 s"]);
+        assert_eq!(brief(None, Unit::Latency), "no data");
+    }
+}
