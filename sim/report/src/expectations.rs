@@ -9,7 +9,7 @@ use uwasa_sim_scenario::{
 
 /// An `[[expect]]` block of any kind.
 #[derive(Clone, Copy)]
-pub(super) enum Subject<'a> {
+pub enum Subject<'a> {
     Gossip(&'a Expect),
     Failover(&'a WritesAgain),
     Objective(&'a Objective),
@@ -19,7 +19,7 @@ pub(super) enum Subject<'a> {
 
 impl<'a> Subject<'a> {
     /// In the order of the verdicts.
-    pub(super) fn all(pool: &'a Datacenter) -> Vec<Self> {
+    pub fn all(pool: &'a Datacenter) -> Vec<Self> {
         let mut all = Vec::from_iter(pool.expects.iter().map(Self::Gossip));
         if let Some(servers) = pool.servers() {
             all.extend(servers.expects.iter().map(Self::Failover));
@@ -42,7 +42,7 @@ impl<'a> Subject<'a> {
     }
 
     /// The unit of [`ExpectOutcome::figures`].
-    pub(super) fn unit(self) -> Unit {
+    pub fn unit(self) -> Unit {
         match self {
             Self::Gossip(Expect { kind: ExpectKind::NoFalseFailures, .. }) => Unit::Count,
             Self::Gossip(_) | Self::Failover(_) => Unit::Seconds,
@@ -53,7 +53,7 @@ impl<'a> Subject<'a> {
     }
 
     /// The lower and the upper bound in that unit, for the expectations that bound a figure of each seed.
-    pub(super) fn bounds(self) -> [Option<f64>; 2] {
+    pub fn bounds(self) -> [Option<f64>; 2] {
         match self {
             Self::Gossip(Expect { kind: ExpectKind::NoFalseFailures, .. }) => [None, Some(0.0)],
             Self::Gossip(_) => [None, None],
@@ -68,6 +68,28 @@ impl<'a> Subject<'a> {
             }),
             Self::Traffic(it) => [None, Some(it.at_most as f64)],
             Self::Figure(it) => [it.at_least, it.at_most],
+        }
+    }
+
+    /// The seconds within which an expectation about gossip must be met, if its figure is the time until it is.
+    pub fn deadline(self) -> Option<f64> {
+        let Self::Gossip(expect) = self else { return None };
+        match expect.kind {
+            ExpectKind::EventCoverage { within: time, .. }
+            | ExpectKind::Detected { within: time, .. }
+            | ExpectKind::Coordinates { by: time, .. }
+            | ExpectKind::ShutDown { by: time, .. } => Some(seconds(time)),
+            ExpectKind::Query { within, .. } => within.map(seconds),
+            ExpectKind::NoFalseFailures
+            | ExpectKind::ConvergedBy { .. }
+            | ExpectKind::StateAt { .. }
+            | ExpectKind::JoinedThenFailed { .. }
+            | ExpectKind::Keys { .. }
+            | ExpectKind::Tags { .. }
+            | ExpectKind::Status { .. }
+            | ExpectKind::ToldOnce { .. }
+            | ExpectKind::Queues { .. }
+            | ExpectKind::Up { .. } => None,
         }
     }
 

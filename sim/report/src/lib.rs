@@ -16,7 +16,7 @@ mod chart;
 mod coordinates;
 mod departures;
 mod events;
-mod expectations;
+pub mod expectations;
 mod facts;
 mod federation;
 mod figures;

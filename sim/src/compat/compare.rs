@@ -40,7 +40,8 @@ fn series(runs: &[Samples]) -> Vec<Vec<Series>> {
             it if it.starts_with("zone.") => Unit::Duration,
             _ => Unit::Seconds,
         };
-        Series { name: Name { scope: Scope::Run, subject: Subject::Pool, key }, unit, samples }
+        let name = Name { scope: Scope::Run, subject: Subject::Pool, key };
+        Series { name, unit, samples, is_lower_bound: false }
     };
     runs.iter().map(|run| run.iter().cloned().map(one).collect()).collect()
 }

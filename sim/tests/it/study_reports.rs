@@ -89,10 +89,14 @@ fn a_comparison_says_on_which_side_the_expectations_hold() {
     let dir = with("compare", CRASH);
     let compare = "compare s.toml --set-b config.suspicion_mult=16";
     let answer = "The expectations hold with A, but not with B.";
-    has_in_order(&said(&dir, compare), &[answer, "median A", "report: reports/compare-s/report.html"]);
+    has_in_order(
+        &said(&dir, compare),
+        &[answer, "median A", "report: reports/compare-s/report.html"],
+    );
     let page = read(&dir, "reports/compare-s/report.html");
     has_in_order(&page, &[answer, "mark host3 failed", "<svg", "B: met in 0 of 3", "All figures"]);
-    let document: Value = said(&dir, &format!("{compare} --json --out json")).parse().expect("JSON");
+    let document: Value =
+        said(&dir, &format!("{compare} --json --out json")).parse().expect("JSON");
     let first = &document["expectations"][0];
     assert_eq!([&first["a"]["held"], &first["b"]["held"]], [3, 0]);
     assert_eq!(read(&dir, "json/report.html"), page);
@@ -116,7 +120,8 @@ fn a_comparison_fails_only_for_a_report_that_was_asked_for() {
 fn a_cluster_that_answers_nothing_is_the_worst_of_a_sweep_and_of_a_comparison() {
     let dir = with("dead", FAR);
     let map = "--map zone.default.write_latency";
-    let printed = said(&dir, &format!("sweep s.toml --grid network.latency=5ms,600ms {map} --out out"));
+    let printed =
+        said(&dir, &format!("sweep s.toml --grid network.latency=5ms,600ms {map} --out out"));
     let answer = "The clients get answers with network.latency at 5ms, but not at 600ms.";
     has_in_order(&printed, &[answer, "Worst: never (network.latency: 600ms)"]);
     has_in_order(&read(&dir, "out/report.html"), &[answer, "Latency of writes", "DOWN", "no data"]);

@@ -122,7 +122,15 @@ fn shards_merge_to_the_bytes_of_one_sweep_and_jobs_change_nothing() {
     let names: Vec<String> = content(&dir.join("whole")).into_iter().map(|it| it.0).collect();
     assert_eq!(
         names,
-        ["held.png", "held.svg", "report.html", "results.jsonl", "sweep.json", "table.csv", "table.md"]
+        [
+            "held.png",
+            "held.svg",
+            "report.html",
+            "results.jsonl",
+            "sweep.json",
+            "table.csv",
+            "table.md"
+        ]
     );
     for shard in ["1/3", "2/3", "3/3"] {
         sweep(&dir, &format!("part{}", &shard[..1]), &["--shard", shard, "--quiet"]);

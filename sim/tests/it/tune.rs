@@ -85,7 +85,8 @@ fn one_change_is_found_confirmed_on_other_seeds_and_written_for_the_agent() {
 #[test]
 fn settings_that_pass_are_left_as_they_are() {
     let dir = with("unchanged", FLAKY);
-    let printed = said(&dir, 0, "tune s.toml --set config.suspicion_mult=20 --confirm 4 --agent consul");
+    let printed =
+        said(&dir, 0, "tune s.toml --set config.suspicion_mult=20 --confirm 4 --agent consul");
     has(&printed, &["The scenario's own settings meet every expectation", "1 candidate simulated"]);
     let file = parsed(&dir, "reports/tune/agent.json");
     assert_eq!(file, json!({ "gossip_lan": { "suspicion_mult": 20 } }));
@@ -136,7 +137,8 @@ fn a_cluster_that_answers_nothing_does_not_pass() {
     let dir = with("dead", LEADER_DIES);
     // Without a leader, Raft sends next to nothing.
     let goal = "--set expect=[{figure={name='raft_bytes_per_second',at_most='100B/s'}}]";
-    let command = format!("tune s.toml {goal} --set fault=[] --vary servers.election=60s --seeds 1");
+    let command =
+        format!("tune s.toml {goal} --set fault=[] --vary servers.election=60s --seeds 1");
     has(&said(&dir, 1, &command), &["These conflict", "the clients get answers"]);
 }
 

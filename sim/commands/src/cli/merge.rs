@@ -44,7 +44,8 @@ pub(super) fn merge(args: &MergeArgs, console: &mut Console) -> Exit {
     match merge_and_draw(&args.dirs, &args.out, &args.pictures.drawing()) {
         Ok((manifest, completed)) => {
             if !args.quiet {
-                let rows = sweep::rows(&completed, &manifest, &args.out, console.width(), args.verbose);
+                let rows =
+                    sweep::rows(&completed, &manifest, &args.out, console.width(), args.verbose);
                 console.rows(rows, args.verbose);
             }
             Exit::Met

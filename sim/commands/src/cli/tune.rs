@@ -76,7 +76,12 @@ pub(super) struct TuneArgs {
     #[arg(long, value_name = "share=,on=,p99=,off=", conflicts_with = "file")]
     pauses: Option<Pauses>,
     /// A target, without a scenario; see below
-    #[arg(long = "want", value_name = "TARGET", required_unless_present = "file", conflicts_with = "file")]
+    #[arg(
+        long = "want",
+        value_name = "TARGET",
+        required_unless_present = "file",
+        conflicts_with = "file"
+    )]
     wants: Vec<Wish>,
     /// Maximum number of runs; defaults to 800 with a scenario, and to 240 without
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
@@ -123,7 +128,9 @@ fn asked(args: &TuneArgs, nodes: u32) -> Ask {
 pub(super) fn tune(args: &TuneArgs, program: &Program, console: &mut Console) -> Exit {
     match (&args.scenario.file, args.nodes) {
         (Some(file), _) => scenario::tune(file, args, program, console).unwrap_or_else(|exit| exit),
-        (None, Some(nodes)) if args.scenario.sets.is_empty() => for_targets(asked(args, nodes), args, console),
+        (None, Some(nodes)) if args.scenario.sets.is_empty() => {
+            for_targets(asked(args, nodes), args, console)
+        }
         (None, _) => {
             console.error("--set, --config-file and --config-dir change a scenario: name one, as in sim tune my.toml");
             Exit::Input

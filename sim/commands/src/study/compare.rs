@@ -94,13 +94,16 @@ impl Comparison {
     pub fn of(a: &[Vec<Series>], b: &[Vec<Series>]) -> Self {
         let (mut metrics, mut names, mut only_a) = (Vec::new(), Vec::new(), Vec::new());
         let mut b = per_seed(b);
-        for Series { name, unit, samples } in per_seed(a) {
+        for Series { name, unit, samples, is_lower_bound } in per_seed(a) {
             let Some(at) = b.iter().position(|it| it.name == name) else {
                 only_a.push(name.to_string());
                 continue;
             };
             let stream = metrics.len() as u64;
-            metrics.push(metric(stream, &name.to_string(), unit, &samples, &b.remove(at).samples));
+            let other = b.remove(at);
+            let mut metric = metric(stream, &name.to_string(), unit, &samples, &other.samples);
+            doubt_lower_bounds(&mut metric, [is_lower_bound, other.is_lower_bound]);
+            metrics.push(metric);
             names.push(name);
         }
         Self { metrics, only_a, only_b: b.iter().map(|it| it.name.to_string()).collect(), names }
@@ -111,17 +114,19 @@ impl Comparison {
 fn per_seed(runs: &[Vec<Series>]) -> Vec<Series> {
     let mut all: Vec<Series> = Vec::new();
     for (index, run) in runs.iter().enumerate() {
-        for Series { name, unit, samples } in run {
+        for Series { name, unit, samples, is_lower_bound } in run {
             let known: Option<Vec<f64>> = samples.iter().copied().collect();
             let at = all.iter().position(|it| it.name == *name).unwrap_or_else(|| {
                 all.push(Series {
                     name: name.clone(),
                     unit: *unit,
                     samples: vec![None; runs.len()],
+                    is_lower_bound: false,
                 });
                 all.len() - 1
             });
             all[at].samples[index] = known.as_deref().map(mean);
+            all[at].is_lower_bound |= is_lower_bound;
         }
     }
     all
@@ -149,6 +154,18 @@ fn metric(stream: u64, name: &str, unit: Unit, a: &[Option<f64>], b: &[Option<f6
     };
     metric.words = words(&metric, unit);
     metric
+}
+
+/// An outage that did not end is longer than its figure. If its side looks like the better one, or as good, that is withdrawn.
+fn doubt_lower_bounds(metric: &mut Metric, [in_a, in_b]: [bool; 2]) {
+    let Some(Effect { mean, .. }) = metric.effect else { return };
+    let sides = match (in_a, in_b) {
+        (true, true) if mean != 0.0 => "on either side",
+        (true, false) if mean >= 0.0 => "in A",
+        (false, true) if mean <= 0.0 => "in B",
+        _ => return,
+    };
+    metric.words = format!("not comparable: an outage did not end {sides}");
 }
 
 /// Mean difference and its interval; `None` without a pair.
@@ -207,7 +224,10 @@ fn words(metric: &Metric, kind: Unit) -> String {
     // The mean leaves out the worst seeds of a side, so it must not call that side the better one.
     if metric.a.never != metric.b.never {
         let (a, b) = (metric.a.never, metric.b.never);
-        return format!("never in {a} of {pairs} seeds of A and in {b} of B, {}", probability(metric.p));
+        return format!(
+            "never in {a} of {pairs} seeds of A and in {b} of B, {}",
+            probability(metric.p)
+        );
     }
     let decimals = decimals(effect.mean.abs().max(effect.low.abs()).max(effect.high.abs()));
     let unit = kind.suffix();
@@ -303,6 +323,17 @@ mod tests {
         let mostly_dead = [Some(0.1), None, None, None];
         let compared = metric(0, "x", Unit::Latency, &[Some(0.5); 4], &mostly_dead);
         assert_eq!(compared.words, "never in 0 of 4 seeds of A and in 3 of B, p = 0.625");
+    }
+
+    #[test]
+    fn an_outage_that_did_not_end_is_not_the_shorter_one() {
+        let said = |is_open| {
+            let mut compared = metric(0, "x", Unit::Duration, &[Some(30.0)], &[Some(5.0)]);
+            doubt_lower_bounds(&mut compared, is_open);
+            compared.words
+        };
+        assert_eq!(said([false, true]), "not comparable: an outage did not end in B");
+        assert!(said([true, false]).starts_with("B 25.0 s shorter"));
     }
 
     #[test]

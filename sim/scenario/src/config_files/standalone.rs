@@ -57,7 +57,9 @@ impl Copier<'_> {
 
     fn value(&mut self, place: [&str; 2], item: &Item) -> Option<Toml> {
         Some(match &item.value {
-            Value::String(_) if self.is_shared && SECRETS.contains(&place) => self.stand_in(item)?.into(),
+            Value::String(_) if self.is_shared && SECRETS.contains(&place) => {
+                self.stand_in(item)?.into()
+            }
             Value::String(text) => text.as_str().into(),
             Value::Integer(number) => (*number).into(),
             Value::Float(number) => (*number).into(),

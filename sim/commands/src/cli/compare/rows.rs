@@ -12,7 +12,9 @@ use crate::study::sweep::{Goal, cell};
 pub(super) fn rows(compared: &Compared) -> Vec<Row> {
     let mut rows = Vec::new();
     for (letter, side) in LETTERS.iter().zip(&compared.sides) {
-        rows.push(Row::main(Text::toned(Tone::Strong, *letter).and(Tone::Plain, format!(": {}", side.name))));
+        rows.push(Row::main(
+            Text::toned(Tone::Strong, *letter).and(Tone::Plain, format!(": {}", side.name)),
+        ));
     }
     let seeds = counted(compared.seeds.len(), "seed");
     rows.extend([Row::main(format!("{seeds}, the same on both sides")), Row::blank()]);
@@ -39,7 +41,9 @@ fn expectations(compared: &Compared) -> Vec<Text> {
     }
     let word = |it: &Goal| if it.is_met() { "PASS" } else { "MISS" };
     let cells = |pair: &[Option<&Goal>; 2]| {
-        Vec::from_iter(pair.map(|it| it.map_or_else(|| "-".into(), |it| format!("{} {}", word(it), cell(it)))))
+        Vec::from_iter(
+            pair.map(|it| it.map_or_else(|| "-".into(), |it| format!("{} {}", word(it), cell(it)))),
+        )
     };
     let head = Vec::from(LETTERS.map(|it| format!("{it}: met, worst")));
     let table = Vec::from_iter([head].into_iter().chain(pairs.iter().map(cells)));
@@ -48,8 +52,13 @@ fn expectations(compared: &Compared) -> Vec<Text> {
     let mut lines = vec![Text::toned(Tone::Faint, padded(0, 0) + &padded(0, 1))];
     for (row, pair) in (1..).zip(&pairs) {
         let tone = |side: usize| pair[side].map_or(Tone::Plain, |it| Tone::of_verdict(it.is_met()));
-        let words = String::from_iter(pair.iter().flatten().take(1).map(|it| format!("  {}", it.words)));
-        lines.push(Text::toned(tone(0), padded(row, 0)).and(tone(1), padded(row, 1)).and(Tone::Plain, words));
+        let words =
+            String::from_iter(pair.iter().flatten().take(1).map(|it| format!("  {}", it.words)));
+        lines.push(
+            Text::toned(tone(0), padded(row, 0))
+                .and(tone(1), padded(row, 1))
+                .and(Tone::Plain, words),
+        );
     }
     lines.push("".into());
     lines
@@ -57,9 +66,10 @@ fn expectations(compared: &Compared) -> Vec<Text> {
 
 /// The figures that differ most.
 fn differences(compared: &Compared) -> Vec<Text> {
-    let mut table = vec![["", "median A", "median B", "B compared with A"].map(String::from).to_vec()];
+    let mut table =
+        vec![["", "median A", "median B", "B compared with A"].map(String::from).to_vec()];
     for (name, metric) in compared.differing() {
-        let [a, b] = compared.medians(name, metric);
+        let [a, b] = compared.medians(name).unwrap_or_default();
         table.push(vec![name.short(), a, b, metric.words.clone()]);
     }
     let [name, a, b, _] = findings::widths(&table)[..] else { return Vec::new() };

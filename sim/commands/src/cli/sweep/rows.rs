@@ -77,20 +77,25 @@ fn points(sweep: &Overview, width: usize) -> Vec<Text> {
     for (number, goal) in (1..).zip(goals.iter().take(columns)) {
         lines.push(format!("  [{number}] {}", sweep.words(goal)).into());
     }
-    let mut legend = Vec::from_iter((columns > goals.len()).then_some("Named figures are medians."));
+    let mut legend =
+        Vec::from_iter((columns > goals.len()).then_some("Named figures are medians."));
     for (word, meaning) in [
         ("DOWN", "DOWN: some kind of request was never answered."),
         ("FAIL", "FAIL: an invariant is violated."),
     ] {
         legend.extend(table.iter().any(|row| row[result] == word).then_some(meaning));
     }
-    lines.extend((!legend.is_empty()).then(|| Text::toned(Tone::Faint, format!("  {}", legend.join(" ")))));
+    lines.extend(
+        (!legend.is_empty()).then(|| Text::toned(Tone::Faint, format!("  {}", legend.join(" ")))),
+    );
     lines
 }
 
 /// The rows to show, beginning with the headings. Of a long table, they are the ends and those where the result changes.
 fn shown(table: &[Vec<String>], result: usize) -> Vec<usize> {
-    let differs = |one: usize, other: usize| table.get(other).is_none_or(|it| it[result] != table[one][result]);
+    let differs = |one: usize, other: usize| {
+        table.get(other).is_none_or(|it| it[result] != table[one][result])
+    };
     let is_shown = |at: &usize| {
         table.len() <= POINTS_MAX + 1 || *at == 0 || differs(*at, at - 1) || differs(*at, at + 1)
     };

@@ -96,7 +96,8 @@ fn ask(
     let ScenarioArgs { vary, sets: own, .. } = &args.scenario;
     let files = own.config.read(program, console)?;
     let text = program.library.read(file).map_err(|it| console.errors(&it.to_string())).ok()?;
-    let Configured { spec, sets, account, .. } = announce(files.parse(&text, file, &own.sets), console)?;
+    let Configured { spec, sets, account, .. } =
+        announce(files.parse(&text, file, &own.sets), console)?;
     let mut subject = Subject { text, file: file.into(), sets, spec };
     let remarks = Vec::from_iter(subject.draw_per_seed());
     let of_files = account.and_then(|it| it.agent.parse().ok());
@@ -106,7 +107,8 @@ fn ask(
     if let Some(asked) = args.scenario.agent.filter(|it| *it != agent) {
         let reason = if of_files.is_some() { "configuration files are" } else { "servers are" };
         let (asked, agent) = (asked.name(), agent.name());
-        problems.push(format!("--agent {asked}: the {reason} those of {agent}: leave the flag out"));
+        problems
+            .push(format!("--agent {asked}: the {reason} those of {agent}: leave the flag out"));
     }
     if subject.spec.expectations() == 0 {
         problems.push(format!(
@@ -157,7 +159,9 @@ fn rows(tuning: &Tuning<'_>) -> Vec<Row> {
         Row::main(Text::toned(Tone::Strong, format!("{}: {}", root.name, root.title))),
         Row::main(format!("  {}", tuning.effort())),
     ];
-    rows.extend(tuning.remarks.iter().map(|it| Row::main(Text::toned(Tone::Faint, format!("  {it}")))));
+    rows.extend(
+        tuning.remarks.iter().map(|it| Row::main(Text::toned(Tone::Faint, format!("  {it}")))),
+    );
     rows.push(Row::blank());
     if tuning.standing() == Standing::Missed {
         rows.extend(tuning.conflict_words().into_iter().map(Row::main));
@@ -190,12 +194,17 @@ fn passing(tuning: &Tuning<'_>) -> Vec<Row> {
         let word = if answer.standing == Standing::Met { "PASS" } else { "OPEN" };
         rows.push(Row::new(is_main, Text::status(tone(answer.standing), word, &answer.wish)));
         rows.push(Row::new(is_main, format!("        {}", answer.measured)));
-        let before = own.map(|it| Text::toned(Tone::Faint, format!("        before: {}", it.measured())));
+        let before =
+            own.map(|it| Text::toned(Tone::Faint, format!("        before: {}", it.measured())));
         rows.extend(before.map(|it| Row::new(!was_met, it)));
     }
     if let more @ 1.. = unchanged.saturating_sub(UNCHANGED_MAX) {
-        let text = format!("{} in all are met as before", counted(more + UNCHANGED_MAX, "expectation"));
-        rows.push(Row::main(Text::toned(Tone::Faint, format!("        {text} (see --verbose)"))).screen_only());
+        let text =
+            format!("{} in all are met as before", counted(more + UNCHANGED_MAX, "expectation"));
+        rows.push(
+            Row::main(Text::toned(Tone::Faint, format!("        {text} (see --verbose)")))
+                .screen_only(),
+        );
     }
     let effects = tuning.effects();
     if !effects.is_empty() {

@@ -34,7 +34,9 @@ pub(crate) fn page(compared: &Compared) -> Result<String, ReportError> {
     if !expectations.is_empty() {
         let rows = Vec::from_iter(expectations.iter().map(row));
         let gist = counted(rows.len(), "expectation");
-        page.fold("All expectations", &gist, true, |it| it.table(&["Expectation", "A", "B"], &rows));
+        page.fold("All expectations", &gist, true, |it| {
+            it.table(&["Expectation", "A", "B"], &rows)
+        });
     }
     figures(&mut page, compared);
     Ok(page.finish())
@@ -46,7 +48,8 @@ fn of_expectation(pair: &[Option<&Goal>; 2]) -> Option<Chart> {
     let samples = pair.map(|it| it.map_or(&[][..], |it| &it.samples));
     let sets = [(LETTERS[0], samples[0]), (LETTERS[1], samples[1])];
     let mut chart = Chart::over_seeds(&first.words, first.limits?.unit, first.limits, &sets);
-    for (letter, goal) in LETTERS.iter().zip(pair).filter_map(|(letter, it)| Some((letter, (*it)?))) {
+    for (letter, goal) in LETTERS.iter().zip(pair).filter_map(|(letter, it)| Some((letter, (*it)?)))
+    {
         chart.remark(&format!("{letter}: {}.", goal.tally()));
     }
     Some(chart)
@@ -54,7 +57,8 @@ fn of_expectation(pair: &[Option<&Goal>; 2]) -> Option<Chart> {
 
 fn row(pair: &[Option<&Goal>; 2]) -> Vec<String> {
     let words = pair.iter().flatten().take(1).map(|it| it.words.clone());
-    let cell = |it: &Goal| format!("{}: {}", if it.is_met() { "PASS" } else { "MISS" }, it.measured());
+    let cell =
+        |it: &Goal| format!("{}: {}", if it.is_met() { "PASS" } else { "MISS" }, it.measured());
     words.chain(pair.iter().map(|it| it.map_or_else(|| "not expected".into(), cell))).collect()
 }
 
@@ -62,8 +66,9 @@ fn figures(page: &mut Page, compared: &Compared) {
     let super::Comparison { metrics, names, only_a, only_b } = &compared.comparison;
     let mut rows = Vec::new();
     for (name, metric) in names.iter().zip(metrics) {
-        let [a, b] = compared.medians(name, metric);
-        rows.push(vec![metric.name.clone(), a, b, metric.words.clone()]);
+        // Verdicts are no figures, and stand at the top of the page.
+        let medians = compared.medians(name);
+        rows.extend(medians.map(|[a, b]| vec![metric.name.clone(), a, b, metric.words.clone()]));
     }
     page.fold("All figures", &counted(rows.len(), "figure"), false, |page| {
         page.table(&["Figure", "#Median of A", "#Median of B", "B compared with A"], &rows);

@@ -39,13 +39,17 @@ pub(crate) struct Compared {
     pub(crate) sides: [Side; 2],
     pub(crate) seeds: Vec<u64>,
     pub(crate) comparison: Comparison,
+    /// Those of each side.
+    figures: [Vec<Figure>; 2],
     /// What the scenarios warn of.
     pub(crate) warning: Option<String>,
 }
 
 impl Compared {
     pub(crate) fn new(sides: [Side; 2], seeds: Vec<u64>, warning: Option<String>) -> Self {
-        Self { comparison: Comparison::of(&sides[0].runs, &sides[1].runs), sides, seeds, warning }
+        let figures = sides.each_ref().map(|it| Figure::all(&it.series()));
+        let comparison = Comparison::of(&sides[0].runs, &sides[1].runs);
+        Self { sides, seeds, comparison, figures, warning }
     }
 
     /// The sentences that answer the comparison.
@@ -63,26 +67,23 @@ impl Compared {
 
     /// The largest difference in one sentence.
     pub(crate) fn remark(&self) -> String {
-        let Some((name, metric)) = self.differing().into_iter().next() else {
+        let Some((name, _)) = self.differing().into_iter().next() else {
             return "No other figure differs by more than chance.".into();
         };
-        let [a, b] = self.medians(name, metric);
+        let [a, b] = self.medians(name).unwrap_or_default();
         format!("{} differs most: {a} with A, and {b} with B.", name.short())
     }
 
-    /// The medians of a figure with their unit.
-    pub(crate) fn medians(&self, name: &Name, metric: &Metric) -> [String; 2] {
-        let mut all = self.sides[0].runs.iter().flatten();
-        let Some(unit) = all.find(|it| it.name == *name).map(|it| it.unit) else {
-            return Default::default();
-        };
-        [&metric.a, &metric.b]
-            .map(|it| Figure { name: name.clone(), unit, quantiles: it.clone() }.median())
+    /// The medians of a figure with their unit; `None` for a verdict.
+    pub(crate) fn medians(&self, name: &Name) -> Option<[String; 2]> {
+        let [a, b] = self.figures.each_ref().map(|all| Figure::find(all, name));
+        Some([a?.median(), b?.median()])
     }
 
     /// The expectations of both sides, paired by their words. Those that a side misses come first.
     pub(crate) fn expectations(&self) -> Vec<[Option<&Goal>; 2]> {
-        let mut pairs = Vec::from_iter(self.sides[0].goals.expectations().map(|it| [Some(it), None]));
+        let mut pairs =
+            Vec::from_iter(self.sides[0].goals.expectations().map(|it| [Some(it), None]));
         for goal in self.sides[1].goals.expectations() {
             let is_open = |[a, b]: &&mut [Option<&Goal>; 2]| {
                 b.is_none() && a.is_some_and(|it| it.words == goal.words)
@@ -99,7 +100,7 @@ impl Compared {
 
     /// The figures that differ by more than chance: the largest differences, or else a few small ones.
     pub(crate) fn differing(&self) -> Vec<(&Name, &Metric)> {
-        let [a, b] = self.sides.each_ref().map(|it| Figure::all(&it.series()));
+        let [a, b] = self.figures.clone();
         let Comparison { names, metrics, .. } = &self.comparison;
         let all = names.iter().zip(metrics).filter(|it| it.1.differs());
         let all = Vec::from_iter(all.filter(|it| Figure::find(&a, it.0).is_some()));
@@ -108,7 +109,8 @@ impl Compared {
             figures
         };
         let (a, b) = (keep(a), keep(b));
-        let largest = varying(&[(&self.sides[0].goals, &a), (&self.sides[1].goals, &b)], DIFFERING_MAX);
+        let largest =
+            varying(&[(&self.sides[0].goals, &a), (&self.sides[1].goals, &b)], DIFFERING_MAX);
         if largest.is_empty() {
             return all.into_iter().take(DIFFERING_MAX / 2).collect();
         }
@@ -117,7 +119,8 @@ impl Compared {
 
     /// Warns that there are too few seeds.
     pub(crate) fn caveat(&self) -> Option<String> {
-        (self.seeds.len() < PAIRS_WANTED)
-            .then(|| format!("fewer than {PAIRS_WANTED} seeds: the confidence intervals are too narrow"))
+        (self.seeds.len() < PAIRS_WANTED).then(|| {
+            format!("fewer than {PAIRS_WANTED} seeds: the confidence intervals are too narrow")
+        })
     }
 }

@@ -83,6 +83,9 @@ pub(super) struct RouteRow {
     /// This and the following times are zero if no request failed, so that every seed has a value to compare.
     pub(super) slowest_failure_s: f64,
     pub(super) outage_s: f64,
+    /// The outage had not ended, so its length is a lower bound.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) unresolved: bool,
     pub(super) recovery_s: Option<f64>,
 }
 
@@ -102,6 +105,7 @@ impl RouteRow {
                     slowest_answer_s: route.slowest_answer.map(seconds),
                     slowest_failure_s: route.slowest_failure.map_or(0.0, seconds),
                     outage_s: seconds(route.outage),
+                    unresolved: route.is_unresolved,
                     recovery_s: route
                         .recovery
                         .or((route.failed == 0).then_some(0))

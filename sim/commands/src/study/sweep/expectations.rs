@@ -72,7 +72,8 @@ impl Expectation {
     fn of(outcome: &ExpectOutcome, subject: Subject<'_>, place: &str) -> Self {
         let figures = outcome.figures.as_ref().filter(|it| it.seeds > 0);
         let [at_least, at_most] = subject.bounds();
-        let limits = Limits { unit: subject.unit(), at_least, at_most: at_most.or(subject.deadline()) };
+        let limits =
+            Limits { unit: subject.unit(), at_least, at_most: at_most.or(subject.deadline()) };
         Self {
             expected: format!("{place}{}", outcome.expected),
             seeds_ppm: outcome.seeds_ppm,
@@ -80,4 +81,3 @@ impl Expectation {
         }
     }
 }
-

@@ -24,6 +24,8 @@ pub(crate) struct Figure {
     pub(crate) name: Name,
     pub(crate) unit: Unit,
     pub(crate) quantiles: Quantiles,
+    /// Whether an outage had not ended when some run did.
+    pub(crate) is_lower_bound: bool,
 }
 
 impl Figure {
@@ -37,6 +39,7 @@ impl Figure {
             name: it.name.clone(),
             unit: it.unit,
             quantiles: Quantiles::of(it.samples.iter().copied()),
+            is_lower_bound: it.is_lower_bound,
         };
         series.iter().filter(is_figure).map(figure).collect()
     }
@@ -48,7 +51,8 @@ impl Figure {
     /// The median with its unit. It says so if some runs have no value although the median has one.
     pub(crate) fn median(&self) -> String {
         let Quantiles { median, never, seeds, .. } = self.quantiles;
-        let text = brief(median, self.unit);
+        let sign = if self.is_lower_bound && median.is_some() { "≥ " } else { "" };
+        let text = format!("{sign}{}", brief(median, self.unit));
         if never > 0 && median.is_some() {
             return format!("{text} ({} in {never} of {seeds})", brief(None, self.unit));
         }
@@ -185,7 +189,7 @@ pub(crate) fn varying(sets: &[(&Goals, &[Figure])], most: usize) -> Vec<Name> {
 
 /// From 0 to 1: how much the medians differ, relative to their size and to the differences between the seeds of one set.
 fn spread(sets: &[&Figure]) -> f64 {
-    let lacks = |it: &&Figure| it.quantiles.never > 0;
+    let lacks = |it: &&Figure| it.quantiles.never > 0 || it.is_lower_bound;
     let is_never = |it: &&Figure| it.quantiles.median.is_none();
     if sets.iter().any(is_never) && !sets.iter().all(is_never) {
         return 1.0;
@@ -213,7 +217,12 @@ mod tests {
 
     fn figure(subject: Subject, key: &str, unit: Unit, samples: &[Option<f64>]) -> Figure {
         let name = Name { scope: Scope::Run, subject, key: key.into() };
-        Figure { name, unit, quantiles: Quantiles::of(samples.iter().copied()) }
+        Figure {
+            name,
+            unit,
+            quantiles: Quantiles::of(samples.iter().copied()),
+            is_lower_bound: false,
+        }
     }
 
     #[test]

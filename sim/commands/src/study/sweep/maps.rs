@@ -2,8 +2,8 @@
 
 use uwasa_sim_base::{counted, thousands};
 use uwasa_sim_engine::results::metric_table::{
-    FALSE_FAILURES, OWN_SIDE, RECOVERY, SPLIT_DELIVERED,
-    SPLIT_DETECTED, SPLIT_MERGED, SPLIT_NOTICED, Unit,
+    FALSE_FAILURES, OWN_SIDE, RECOVERY, SPLIT_DELIVERED, SPLIT_DETECTED, SPLIT_MERGED,
+    SPLIT_NOTICED, Unit,
 };
 use uwasa_sim_engine::results::outcome::Quantiles;
 use uwasa_sim_report::plot::Shade;
@@ -81,12 +81,14 @@ struct Cell {
     /// `None`: it never happened.
     worst: Option<f64>,
     median: Option<f64>,
+    /// An outage had not ended, so the cell is worse than any in which all have.
+    is_lower_bound: bool,
 }
 
 impl Cell {
-    fn of(seeds: &Quantiles, more_is_better: bool) -> Self {
+    fn of(seeds: &Quantiles, more_is_better: bool, is_lower_bound: bool) -> Self {
         let worst = if more_is_better && seeds.never == 0 { seeds.min } else { seeds.max };
-        Self { worst, median: seeds.median }
+        Self { worst, median: seeds.median, is_lower_bound }
     }
 }
 
@@ -117,7 +119,9 @@ impl Map {
     /// The map of a figure that has been collected already. `None`: that point does not have it.
     pub(super) fn of(name: &Name, points: &[Option<&Figure>]) -> Self {
         let more_is_better = name.is_more_better();
-        let cell = |it: &Option<&Figure>| it.map(|it| Cell::of(&it.quantiles, more_is_better));
+        let cell = |it: &Option<&Figure>| {
+            it.map(|it| Cell::of(&it.quantiles, more_is_better, it.is_lower_bound))
+        };
         Self {
             name: name.to_string(),
             kind: points.iter().flatten().next().map(|it| (it.unit, more_is_better)),
@@ -136,7 +140,7 @@ impl Map {
             let (it, more_is_better) =
                 (Quantiles::of(series.samples.clone()), is_more_better(&series.name.key));
             self.kind = Some((series.unit, more_is_better));
-            Cell::of(&it, more_is_better)
+            Cell::of(&it, more_is_better, series.is_lower_bound)
         });
         self.cells.push(cell);
     }
@@ -181,15 +185,21 @@ impl Map {
             }
         };
         let cell = |cell: &Option<Cell>| {
-            let Some(Cell { worst, median }) = cell else {
+            let Some(cell @ Cell { worst, median, is_lower_bound }) = cell else {
                 return (Shade::Absent, ["-".into(), String::new()]);
             };
             let texts = [self.words(*worst), self.words(*median)];
             let median =
                 if texts[0] == texts[1] { String::new() } else { format!("median {}", texts[1]) };
-            (worst.map_or(Shade::Never, shade), [self.words(*worst), median])
+            let known = worst.filter(|_| !is_lower_bound);
+            (known.map_or(Shade::Never, shade), [self.worst_words(cell), median])
         };
         self.cells.iter().map(cell).collect()
+    }
+
+    fn worst_words(&self, cell: &Cell) -> String {
+        let sign = if cell.is_lower_bound && cell.worst.is_some() { "≥ " } else { "" };
+        format!("{sign}{}", self.words(cell.worst))
     }
 
     fn words(&self, value: Option<f64>) -> String {
@@ -228,7 +238,7 @@ impl Map {
                     axes.point(index).0.into_iter().map(|(key, value)| format!("{key}: {value}"));
                 text += &format!(
                     "- Worst: {} ({})\n",
-                    self.words(cell.worst),
+                    self.worst_words(cell),
                     Vec::from_iter(place).join("; ")
                 );
             }
@@ -239,7 +249,9 @@ impl Map {
     /// The first of the worst cells among these points.
     fn worst(&self, points: std::ops::Range<usize>) -> Option<(usize, &Cell)> {
         let sign = if self.kind?.1 { -1.0 } else { 1.0 };
-        let badness = |cell: &Cell| cell.worst.map_or(f64::INFINITY, |it| sign * it);
+        let badness = |cell: &Cell| {
+            cell.worst.map_or((true, f64::INFINITY), |it| (cell.is_lower_bound, sign * it))
+        };
         let cells = points.filter_map(|index| Some((index, self.cells[index].as_ref()?)));
         cells.reduce(|worst, it| if badness(it.1) > badness(worst.1) { it } else { worst })
     }
@@ -255,7 +267,7 @@ mod tests {
             Map::all(&Drawing { figures: vec![key.into()], labels: Vec::new() }).remove(0);
         for samples in points {
             let name = Name { scope: Scope::Run, subject: Subject::Pool, key: key.into() };
-            let series = [Series { name, unit, samples: samples.to_vec() }];
+            let series = [Series { name, unit, samples: samples.to_vec(), is_lower_bound: false }];
             map.add(if samples.is_empty() { &[] } else { &series });
         }
         map
@@ -269,6 +281,14 @@ mod tests {
         assert_eq!(shades, [Shade::Graded(0.0), Shade::Graded(1.0), Shade::Never, Shade::Absent]);
         assert_eq!(texts[1], ["5.00 s", "median 1.00 s"]);
         assert_eq!(map.worst(0..4).map(|it| it.0), Some(2));
+    }
+
+    #[test]
+    fn an_outage_that_did_not_end_is_worse_than_a_longer_one_that_did() {
+        let mut map = map("outage", Unit::Duration, &[&[Some(30.0)], &[Some(5.0)]]);
+        map.cells[1].as_mut().unwrap().is_lower_bound = true;
+        assert_eq!(map.heat()[1], (Shade::Never, ["≥ 5.00 s".into(), String::new()]));
+        assert_eq!(map.worst(0..2).map(|it| it.0), Some(1));
     }
 
     #[test]

@@ -34,16 +34,15 @@ use uwasa_sim_engine::run::runner::RunError;
 
 pub(crate) use boundary::magnitude;
 pub(crate) use figures::{Figure, varying};
+pub(crate) use findings::{Finding, Verdicts};
 pub(crate) use fold::fold;
 pub(crate) use goals::{Goal, Goals, Kind};
-pub(crate) use overview::{Overview, cell};
-pub(crate) use findings::{Finding, Verdicts};
-pub(crate) use store::Completed;
 pub use grid::{Axis, Grid, Point, Shard};
 pub(crate) use labels::Label;
 pub(crate) use maps::Drawing;
 pub use merge::merge;
 pub(crate) use merge::merge_and_draw;
+pub(crate) use overview::{Overview, cell};
 pub(crate) use places::Places;
 pub use plan::{Manifest, Order, Plan, PlanSource};
 pub use row::{Event, Gone, Invariant, Sizes, Verdict};
@@ -51,6 +50,7 @@ pub(crate) use row::{Line, PoolRow, REQUIRED, RunRow};
 pub use run::{Done, Sweep};
 pub(crate) use series::Collector;
 pub use series::{Name, Scope, Series, Subject};
+pub(crate) use store::Completed;
 pub(crate) use store::find;
 pub use store::{CSV, MARKDOWN, RESULTS, Store};
 

@@ -5,9 +5,9 @@ use uwasa_sim_report::plot::Shade;
 use uwasa_sim_report::{Page, ReportError};
 
 use super::figures::Figure;
+use super::findings::Finding;
 use super::goals::{Goal, Kind};
 use super::maps::Map;
-use super::findings::Finding;
 use super::overview::{Overview, POINTS_MAX};
 use super::plots::{Chart, STYLE, section};
 use super::series::Name;
@@ -37,7 +37,10 @@ pub(super) fn page(sweep: &Overview) -> Result<String, ReportError> {
     sweep.warning.iter().for_each(|it| page.element("p class=\"warning miss\"", it));
     if sweep.points.is_empty() {
         let most = counted(POINTS_MAX, "point");
-        page.element("p", &format!("A grid of more than {most} has no charts here: see table.csv."));
+        page.element(
+            "p",
+            &format!("A grid of more than {most} has no charts here: see table.csv."),
+        );
         return Ok(page.finish());
     }
     let (goals, varying) = (sweep.expectations(), sweep.varying());
@@ -98,9 +101,18 @@ fn of_figure(sweep: &Overview, name: &Name) -> Option<Chart> {
     let own = Vec::from_iter(sweep.points.iter().map(|it| Figure::find(&it.figures, name)));
     let (title, unit) = (name.title(), own.iter().flatten().next()?.unit);
     let [axis] = &sweep.axes.0[..] else {
-        let caption = "Each cell shows its worst seed. Darker: worse; purple: never.";
+        let caption = "Each cell shows its worst seed. Darker: worse; purple: never, or no end.";
         return Some(Chart::map(&title, caption, &sweep.axes, Map::of(name, &own).heat()));
     };
     let points = Vec::from_iter(own.iter().map(|it| it.map(|it| (it.quantiles.clone(), None))));
-    Some(Chart::along(&title, axis, unit, &points))
+    let mut chart = Chart::along(&title, axis, unit, &points);
+    let open =
+        own.iter().zip(&axis.values).filter(|(it, _)| it.is_some_and(|it| it.is_lower_bound));
+    if let values @ [_, ..] = &Vec::from_iter(open.map(|it| it.1.as_str()))[..] {
+        chart.remark(&format!(
+            "Only a lower bound at {}: the outage did not end.",
+            values.join(", ")
+        ));
+    }
+    Some(chart)
 }

@@ -347,7 +347,7 @@ impl Checked {
 }
 
 /// Raise it when a figure of the same run changes, which no trace hash shows.
-const FIGURES: u64 = 2;
+const FIGURES: u64 = 3;
 
 /// The combined trace hash of the canaries. A sweep without servers can be resumed by a program whose servers differ.
 fn behaviour(plugin: Option<&dyn Plugin>) -> String {

@@ -39,7 +39,8 @@ impl Chart {
         unit: Unit,
         points: &[Option<(Quantiles, Option<Limits>)>],
     ) -> Self {
-        let known = || (0..).zip(points).filter_map(|(at, it)| Some((count(at) + 0.5, it.as_ref()?)));
+        let known =
+            || (0..).zip(points).filter_map(|(at, it)| Some((count(at) + 0.5, it.as_ref()?)));
         let values = known().flat_map(|(_, (it, limits))| {
             let [least, most] = bounds(*limits);
             [it.min, it.median, it.p90, it.max, least, most]
@@ -53,10 +54,11 @@ impl Chart {
             let limit = known().filter_map(|(x, it)| Some((x, height(Some(bounds(it.1)[side]?)))));
             let steps = Vec::from_iter(limit.flat_map(|(x, y)| [(x - 0.5, y), (x + 0.5, y)]));
             let label = ["lower limit", "limit"][side];
-            lines.extend((!steps.is_empty()).then(|| line(label, COLORS[2], Stroke::Dashed, steps)));
+            lines
+                .extend((!steps.is_empty()).then(|| line(label, COLORS[2], Stroke::Dashed, steps)));
         }
         let never = brief(None, unit);
-        let caption = has_never.then(|| format!("\"{never}\" is drawn at the top."));
+        let caption = has_never.then(|| format!("\"{never}\" is drawn at the top. "));
         let x = Axis::named(&axis.key, &axis.values);
         let mut chart = Self::new(title, caption.unwrap_or_default(), x, y, lines);
         let range = known().map(|(x, it)| (x, height(it.0.min), height(it.0.max)));
@@ -132,7 +134,8 @@ impl Chart {
         let is_wide = columns.len() > NARROW_COLUMNS_MAX || rows.len() > 1;
         let lines = u32::try_from(cells.len() / columns.len().max(1)).unwrap_or(u32::MAX);
         let height = if cells.is_empty() { 400 } else { (130 + 56 * lines.min(20)).max(260) };
-        let svg = self.plot.untitled_svg(&self.heat, (if is_wide { 1_400 } else { 690 }, height))?;
+        let svg =
+            self.plot.untitled_svg(&self.heat, (if is_wide { 1_400 } else { 690 }, height))?;
         page.raw(if is_wide { "<figure class=\"whole\">\n" } else { "<figure>\n" });
         page.element("h3", &self.plot.title);
         page.raw(svg);

@@ -102,6 +102,8 @@ pub struct Series {
     pub name: Name,
     pub unit: Unit,
     pub samples: Vec<Option<f64>>,
+    /// Whether a sample is the length of an outage that had not ended when the run did.
+    pub is_lower_bound: bool,
 }
 
 /// Collects series in the order in which their names first occur.
@@ -162,12 +164,20 @@ impl Collector {
         add_pool(self, &row.root);
     }
 
-    fn add(&mut self, subject: &Subject, key: &str, unit: Unit, sample: impl Into<Option<f64>>) {
+    fn add(
+        &mut self,
+        subject: &Subject,
+        key: &str,
+        unit: Unit,
+        sample: impl Into<Option<f64>>,
+    ) -> &mut Series {
         let name = Name { scope: self.scope.clone(), subject: subject.clone(), key: key.into() };
-        match self.series.iter_mut().find(|it| it.name == name) {
-            Some(series) => series.samples.push(sample.into()),
-            None => self.series.push(Series { name, unit, samples: vec![sample.into()] }),
-        }
+        let at = self.series.iter().position(|it| it.name == name).unwrap_or_else(|| {
+            self.series.push(Series { name, unit, samples: Vec::new(), is_lower_bound: false });
+            self.series.len() - 1
+        });
+        self.series[at].samples.push(sample.into());
+        &mut self.series[at]
     }
 
     pub(crate) fn gossip(&mut self, row: &PoolRow) {
@@ -221,11 +231,10 @@ impl Collector {
         for zone in row.clients.iter().flat_map(|it| &it.zones) {
             let subject = &Subject::Zone(zone.name.clone());
             for measure in Measure::ALL {
-                let Some(value) = zone.figures.get(&measure.json_key()) else { continue };
-                // Earlier releases stored a missing sample as an unresolved zero.
-                let value =
-                    value.filter(|it| *it > 0.0 || !zone.unresolved.contains(&measure.json_key()));
-                self.add(subject, measure.key(), Unit::of(*measure), value);
+                let Some(value) = zone.sample(*measure) else { continue };
+                let is_open = value.is_some() && zone.unresolved.contains(&measure.json_key());
+                self.add(subject, measure.key(), Unit::of(*measure), value).is_lower_bound |=
+                    is_open;
             }
             self.add(subject, UNRESOLVED, Unit::Count, count(zone.unresolved.len()));
         }
@@ -239,7 +248,8 @@ impl Collector {
         self.add(subject, "failed", Unit::Count, known(Some(route.failed as f64)));
         self.add(subject, "slowest_answer", Unit::Seconds, route.slowest_answer_s);
         self.add(subject, "slowest_failure", Unit::Seconds, known(Some(route.slowest_failure_s)));
-        self.add(subject, "outage", Unit::Duration, known(Some(route.outage_s)));
+        self.add(subject, "outage", Unit::Duration, known(Some(route.outage_s))).is_lower_bound |=
+            route.unresolved;
         self.add(subject, "recovery", Unit::Seconds, known(route.recovery_s));
     }
 }

@@ -10,9 +10,9 @@ use uwasa_sim_scenario::Measure;
 use super::charts::Score;
 use super::goals::Goals;
 use super::grid::{Grid, Shard};
-use super::overview::Overview;
 use super::labels::labelled;
 use super::maps::{Drawing, Map};
+use super::overview::Overview;
 use super::plan::Manifest;
 use super::row::Line;
 use super::series::{BROKEN, Collector, FAILOVER, HELD, Name, Scope, Series, Subject, UNRESOLVED};
@@ -277,7 +277,7 @@ impl Column {
 }
 
 /// A cell of a zone or a route.
-fn client_cell(Series { name, unit, samples }: &Series) -> String {
+fn client_cell(Series { name, unit, samples, .. }: &Series) -> String {
     if name.key == UNRESOLVED {
         return format!("{:.0}", samples.iter().flatten().sum::<f64>());
     }

@@ -106,11 +106,15 @@ impl Agent {
                 Some(format!("{table}.{name}"))
             };
             let other = |(start, name): (&str, &str)| {
-                let rest = key.strip_prefix(start).filter(|it| it.is_empty() != start.ends_with('.'))?;
+                let rest =
+                    key.strip_prefix(start).filter(|it| it.is_empty() != start.ends_with('.'))?;
                 Some(format!("{name}{rest}"))
             };
             let pools = [("config.", "gossip_lan"), ("wan.config.", "gossip_wan")];
-            return pools.into_iter().find_map(pool).or_else(|| CONSUL_KEYS.into_iter().find_map(other));
+            return pools
+                .into_iter()
+                .find_map(pool)
+                .or_else(|| CONSUL_KEYS.into_iter().find_map(other));
         }
         let name = key.strip_prefix("config.").filter(|it| !SERF_LACKS.contains(it))?;
         match SERF_RENAMED.iter().find(|it| it.0 == name) {
@@ -131,10 +135,12 @@ fn json_value(key: &str, text: &str) -> Option<Json> {
         return (1..=10).find(|it| (200 * it).max(500) * MILLISECOND == timeout).map(Json::from);
     }
     let setting = key.strip_prefix("config.").and_then(Setting::named);
-    let bytes = parse_size(text).ok().filter(|_| setting.is_some_and(|it| it.kind() == Kind::Bytes));
+    let bytes =
+        parse_size(text).ok().filter(|_| setting.is_some_and(|it| it.kind() == Kind::Bytes));
     // Agents know no days, which `format_duration` writes as hours.
     let time = || parse_duration(text).ok().map(format_duration).map(Json::from);
-    let plain = || serde_json::from_str(text).ok().filter(|it: &Json| it.is_number() || it.is_boolean());
+    let plain =
+        || serde_json::from_str(text).ok().filter(|it: &Json| it.is_number() || it.is_boolean());
     let word = || text.chars().all(char::is_alphanumeric).then(|| text.into());
     bytes.map(Json::from).or_else(time).or_else(plain).or_else(word)
 }
@@ -161,7 +167,9 @@ impl Configuration {
         let preset = settings.iter().position(|it| it.0 == "config.preset");
         if let Some(at) = preset.filter(|_| agent == Agent::Consul) {
             let plain = |preset: &str| {
-                Spec::of(&format!("title = 't'\nnodes = 3\nduration = '1s'\nconfig.preset = '{preset}'"))
+                Spec::of(&format!(
+                    "title = 't'\nnodes = 3\nduration = '1s'\nconfig.preset = '{preset}'"
+                ))
             };
             let (own, usual) = (plain(&settings.remove(at).1), plain("lan"));
             for it in KNOWN.iter().filter(|it| (it.read)(own.root()) != (it.read)(usual.root())) {
@@ -184,7 +192,8 @@ impl Configuration {
 
     pub(super) fn set(&mut self, key: &str, value: &str) {
         // The search sets a key in every datacenter.
-        self.settings.retain(|it| it.0 != key && it.0.split_once("].").is_none_or(|it| it.1 != key));
+        self.settings
+            .retain(|it| it.0 != key && it.0.split_once("].").is_none_or(|it| it.1 != key));
         self.settings.push((key.into(), value.into()));
     }
 
@@ -267,7 +276,8 @@ mod tests {
 
     #[test]
     fn the_scenarios_own_settings_are_written_or_named_and_its_key_is_neither() {
-        let config = "config = { preset = 'wan', gossip_nodes = 5, encrypt = 'AAECAwQFBgcICQoLDA0ODw==' }";
+        let config =
+            "config = { preset = 'wan', gossip_nodes = 5, encrypt = 'AAECAwQFBgcICQoLDA0ODw==' }";
         let file = |more: &str, agent| {
             let (text, lacking) = Configuration::of(&Subject::of(more), agent).file();
             (text.parse::<Json>().unwrap(), lacking)

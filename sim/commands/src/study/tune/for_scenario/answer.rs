@@ -3,9 +3,9 @@
 use uwasa_sim_base::counted;
 
 use super::super::{Answer, Standing};
+use super::Question;
 use super::agent::Configuration;
 use super::search::{Candidate, Found, Seen, representatives};
-use super::Question;
 use crate::study::sweep::{Figure, Goal, Kind, Name, varying};
 
 /// The most candidates that are shown if none passes.
@@ -87,7 +87,9 @@ impl Tuning<'_> {
             Standing::Missed => "raise --budget, or name fewer settings with --vary",
             Standing::Met => return None,
         };
-        self.found.is_cut_short.then(|| format!("The budget of {budget} ended the search: {remedy}."))
+        self.found
+            .is_cut_short
+            .then(|| format!("The budget of {budget} ended the search: {remedy}."))
     }
 
     /// The goals that people read about: all expectations, and any other goal that the best or the scenario's own settings miss.
@@ -102,7 +104,8 @@ impl Tuning<'_> {
 
     /// The verdict on each goal, and what the scenario's own settings gave if the best ones are others.
     pub(crate) fn answers(&self) -> Vec<(Answer, Option<&Goal>)> {
-        let if_met = if self.standing() == Standing::Unproven { Standing::Unproven } else { Standing::Met };
+        let if_met =
+            if self.standing() == Standing::Unproven { Standing::Unproven } else { Standing::Met };
         let answer = |goal: &Goal| {
             let standing = if goal.is_met() { if_met } else { Standing::Missed };
             let own = self.own().seen.goals.get(goal.kind).filter(|_| !self.changes().is_empty());
@@ -163,7 +166,11 @@ impl Tuning<'_> {
             conflicts.extend(pairs.filter(|it| !is_reached(it)));
         }
         if conflicts.is_empty() {
-            conflicts.push(all.iter().filter(|it| missed.iter().flatten().any(|kind| *kind == it.kind)).collect());
+            conflicts.push(
+                all.iter()
+                    .filter(|it| missed.iter().flatten().any(|kind| *kind == it.kind))
+                    .collect(),
+            );
         }
         conflicts.retain(|it| !it.is_empty());
         conflicts
@@ -200,7 +207,9 @@ impl Tuning<'_> {
     /// A candidate's changes: `config.suspicion_mult=6, config.probe_interval=5s`.
     pub(super) fn named(&self, candidate: &Candidate) -> String {
         let changes = self.question.space.changes(&candidate.choice);
-        match Vec::from_iter(changes.map(|(knob, value)| format!("{}={value}", knob.key))).join(", ") {
+        match Vec::from_iter(changes.map(|(knob, value)| format!("{}={value}", knob.key)))
+            .join(", ")
+        {
             changes if changes.is_empty() => "the scenario's own settings".into(),
             changes => changes,
         }

@@ -65,7 +65,8 @@ impl Knob {
         let written = || subject.leaves().into_iter().find(|it| it.0 == key);
         let own = known.and_then(|it| (it.read)(&subject.spec.datacenters[0]));
         let own = own.or_else(|| Some(written()?.1)).unwrap_or_else(|| "unchanged".into());
-        values.retain(|it| *it != own && magnitude(it).is_none_or(|it| Some(it) != magnitude(&own)));
+        values
+            .retain(|it| *it != own && magnitude(it).is_none_or(|it| Some(it) != magnitude(&own)));
         values.insert(0, own.clone());
         values.order_by(|a, b| {
             let [a, b] = [a, b].map(|it| magnitude(it).unwrap_or(f64::NEG_INFINITY));
@@ -94,7 +95,11 @@ impl Space {
     ///
     /// # Errors
     /// What is wrong with those that are named, ready to print.
-    pub(crate) fn new(subject: &Subject, agent: Agent, named: &[Vary]) -> Result<Self, Vec<String>> {
+    pub(crate) fn new(
+        subject: &Subject,
+        agent: Agent,
+        named: &[Vary],
+    ) -> Result<Self, Vec<String>> {
         let mut axes = Vec::from_iter(named.iter().flat_map(|it| it.0.clone()));
         let first = &subject.spec.datacenters[0];
         if axes.is_empty() {
@@ -125,7 +130,8 @@ impl Space {
                 ));
             } else if values.len() < 2 {
                 let own = &values[*own];
-                problems.push(format!("--vary {key}: {own} is the scenario's own value: add others"));
+                problems
+                    .push(format!("--vary {key}: {own} is the scenario's own value: add others"));
             }
             // A usual value may not go with the scenario's other settings. It is then left out, unless all are like that.
             let is_named = |value: &String| {
@@ -136,7 +142,9 @@ impl Space {
                 let choice = Self::changed(&self.own(), at, value);
                 let valid = self.usable(subject, &choice, at).unwrap_or(choice);
                 match subject.with(&self.sets(&valid)) {
-                    Ok(spec) => (has_valid, footprint) = (true, footprint.max(Footprint::of(&spec))),
+                    Ok(spec) => {
+                        (has_valid, footprint) = (true, footprint.max(Footprint::of(&spec)))
+                    }
                     Err(errors) => refused.push((is_named(&values[value]), errors.messages)),
                 }
             }
@@ -179,7 +187,9 @@ impl Space {
         let mut sets = Vec::new();
         for (Knob { key, is_per_datacenter, .. }, value) in self.changes(choice) {
             if *is_per_datacenter {
-                sets.extend((0..self.datacenters).map(|at| format!("datacenter[{at}].{key}={value}")));
+                sets.extend(
+                    (0..self.datacenters).map(|at| format!("datacenter[{at}].{key}={value}")),
+                );
             } else {
                 sets.push(format!("{key}={value}"));
             }
@@ -200,11 +210,15 @@ impl Space {
         }
         let mut others = Vec::new();
         for (at, knob) in self.knobs.iter().enumerate().filter(|(at, _)| *at != kept) {
-            others.extend((0..knob.values.len()).map(|value| (choice[at].abs_diff(value), at, value)));
+            others.extend(
+                (0..knob.values.len()).map(|value| (choice[at].abs_diff(value), at, value)),
+            );
         }
         others.order();
         let others = others.into_iter().filter(|(distance, ..)| *distance > 0);
-        others.map(|(_, at, value)| Self::changed(choice, at, value)).find(|it| self.is_usable(subject, it))
+        others
+            .map(|(_, at, value)| Self::changed(choice, at, value))
+            .find(|it| self.is_usable(subject, it))
     }
 
     /// Every combination of values, unless there are more than `most`.
@@ -253,7 +267,8 @@ mod tests {
 
     #[test]
     fn every_usual_value_is_valid_and_is_read_back() {
-        let subject = Subject::of("servers = 3\nconfig = { probe_timeout = '50ms', probe_interval = '15s' }");
+        let subject =
+            Subject::of("servers = 3\nconfig = { probe_timeout = '50ms', probe_interval = '15s' }");
         for Known { key, ladder, read, .. } in KNOWN {
             for value in ladder.split(' ') {
                 let spec = subject.with(&[format!("{key}={value}")]).unwrap();
@@ -266,12 +281,16 @@ mod tests {
     fn a_short_probe_interval_takes_the_timeout_with_it() {
         let (subject, space) = space("", Agent::Serf, &["probe_interval,probe_timeout"]).unwrap();
         let shortest = space.usable(&subject, &Space::changed(&space.own(), 0, 0), 0).unwrap();
-        assert_eq!(space.sets(&shortest), ["config.probe_interval=200ms", "config.probe_timeout=100ms"]);
+        assert_eq!(
+            space.sets(&shortest),
+            ["config.probe_interval=200ms", "config.probe_timeout=100ms"]
+        );
     }
 
     #[test]
     fn the_scenarios_own_value_is_no_change_however_it_is_spelled() {
-        let (_, space) = space("", Agent::Serf, &["gossip_lan.probe_interval=3s,1000ms,2s"]).unwrap();
+        let (_, space) =
+            space("", Agent::Serf, &["gossip_lan.probe_interval=3s,1000ms,2s"]).unwrap();
         assert_eq!(space.knobs[0].values, ["1s", "2s", "3s"]);
     }
 

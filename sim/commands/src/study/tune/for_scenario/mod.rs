@@ -39,7 +39,8 @@ impl Subject {
         const KEY: &str = "draw_per_seed";
         let warning = self.spec.shared_draws_warning()?;
         let change = [format!("{KEY}=true")];
-        let Some(spec) = self.with(&change).ok().filter(|_| !self.document(&[]).contains_key(KEY)) else {
+        let Some(spec) = self.with(&change).ok().filter(|_| !self.document(&[]).contains_key(KEY))
+        else {
             return Some(warning);
         };
         self.spec = spec;

@@ -76,7 +76,8 @@ fn page(tuning: &Tuning<'_>) -> Result<String, ReportError> {
         note: own.map(|it| format!("With the scenario's own settings: {}", it.measured())),
     };
     let cards = Vec::from_iter(tuning.answers().into_iter().map(card));
-    let warnings = [tuning.conflict_words(), Vec::from_iter(tuning.caveat()), Vec::from_iter(tuning.advice())];
+    let warnings =
+        [tuning.conflict_words(), Vec::from_iter(tuning.caveat()), Vec::from_iter(tuning.advice())];
     let verdict = (tuning.standing(), tuning.verdict());
     let mut page = begin(&title, verdict, &[], &warnings.concat(), &cards);
     page.raw("<div class=\"beside\">\n<div>\n");

@@ -54,7 +54,8 @@ pub(super) struct Candidate {
 impl Candidate {
     /// Whether its misses could still be within the share that each goal allows.
     fn is_promising(&self) -> bool {
-        let allowed = |it: &Goal| (it.runs as u64 * u64::from(PPM - it.seeds_ppm)).div_ceil(PPM.into());
+        let allowed =
+            |it: &Goal| (it.runs as u64 * u64::from(PPM - it.seeds_ppm)).div_ceil(PPM.into());
         self.screened > 0
             && self.confirmation.is_none()
             && self.seen.goals.0.iter().all(|it| it.misses() as u64 <= allowed(it))
@@ -152,7 +153,8 @@ impl Search<'_> {
             if let Some(confirmed) = self.challenge()? {
                 return Ok(Some(confirmed));
             }
-            let ranked = halve(self, self.simulated(), if step == 0 { &[] } else { &ROUNDS })?;
+            let all = self.simulated();
+            let ranked = halve(self, all, if step == 0 { &[] } else { &ROUNDS })?;
             let Some(distance) = ranked.first().map(|it| self.distance(*it)) else { break };
             stalls = if distance < nearest - CHANGE_COST { 0 } else { stalls + 1 };
             nearest = nearest.min(distance);
@@ -275,9 +277,11 @@ impl Search<'_> {
         }
         // If the budget does not reach, each knob gets its small changes before any gets its large ones.
         moves.order();
-        let changed = moves.into_iter().map(|(_, knob, value)| (knob, Space::changed(choice, knob, value)));
+        let changed =
+            moves.into_iter().map(|(_, knob, value)| (knob, Space::changed(choice, knob, value)));
         let new = changed.filter(|(_, choice)| !self.has(choice));
-        new.filter_map(|(knob, it)| self.space().usable(&self.question.subject, &it, knob)).collect()
+        new.filter_map(|(knob, it)| self.space().usable(&self.question.subject, &it, knob))
+            .collect()
     }
 
     /// The valid choices that lack one of a candidate's changes.
@@ -297,7 +301,13 @@ impl Search<'_> {
 
     fn add(&mut self, choice: Choice) {
         let (seen, confirmation) = (Seen::default(), None);
-        self.candidates.push(Candidate { choice, seen, confirmation, screened: 0, is_expanded: false });
+        self.candidates.push(Candidate {
+            choice,
+            seen,
+            confirmation,
+            screened: 0,
+            is_expanded: false,
+        });
     }
 
     /// Runs the first seed of those choices that are new. Returns the number of runs.
