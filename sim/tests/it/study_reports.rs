@@ -73,8 +73,10 @@ fn a_sweep_says_where_the_expectations_stop_holding_and_draws_the_missed_one_fir
 #[test]
 fn misses_that_an_expectation_allows_do_not_end_its_range() {
     let dir = with("share", CRASH);
-    let printed = said(&dir, &format!("{SWEEP} --set expect[1].seeds_share=0"));
-    has_in_order(&printed, &["The expectations hold at all 4 points."]);
+    // With a limit near the median, some of the seeds miss it.
+    let sweep = "sweep s.toml --seeds 10 --set expect[1].detected.within=5.6s --out out";
+    let printed = said(&dir, &format!("{sweep} --grid expect[1].seeds_share=0.1,1"));
+    has_in_order(&printed, &["hold with expect[1].seeds_share at 0.1, but not at 1."]);
 }
 
 #[test]

@@ -95,9 +95,9 @@ fn settings_that_pass_are_left_as_they_are() {
 #[test]
 fn two_changes_are_made_if_neither_is_enough() {
     let dir = with("two", FLAKY);
-    let vary = "--vary suspicion_mult=3,7 --vary probe_interval=2s --vary gossip_nodes=4";
+    let vary = "--vary suspicion_mult=3,10 --vary probe_interval=2s --vary gossip_nodes=4";
     has(&said(&dir, 0, &format!("tune s.toml {vary} --confirm 5 --out out")), &["With 2 changes"]);
-    let changes = json!({ "config.suspicion_mult": "7", "config.probe_interval": "2s" });
+    let changes = json!({ "config.suspicion_mult": "10", "config.probe_interval": "2s" });
     assert_eq!(parsed(&dir, "out/tune.json")["chosen"]["changes"], changes);
 }
 
@@ -107,12 +107,12 @@ fn goals_that_conflict_are_named_and_no_configuration_is_left() {
     let tune = "tune s.toml --vary suspicion_mult=2,20 --confirm 2 --out out";
     said(&dir, 0, tune);
     let printed = said(&dir, 1, &format!("{tune} --set expect[1].detected.within=10s"));
-    has(&printed, &["These conflict", "flaps is at most 0; and 100 % of the others mark host6"]);
+    has(&printed, &["These conflict", "host6 failed within 10 s; and the figure flaps"]);
     has(&printed, &["The nearest candidates:\n  config.suspicion_mult=20\n    MISS  100 %"]);
     assert!(!dir.join("out/agent.json").exists() && !dir.join("out/tuned.toml").exists());
     has(&read(&dir, "out/report.html"), &["verdict miss", "These conflict"]);
     let printed = said(&dir, 1, &format!("{tune} --set expect[1].detected.within=10ms"));
-    has(&printed, &["No tested settings meet this one: 100 % of the others mark host6"]);
+    has(&printed, &["All tested settings miss this: 100 % of the others mark host6"]);
     assert!(!printed.contains("These conflict"), "{printed}");
 }
 

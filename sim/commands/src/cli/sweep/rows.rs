@@ -49,7 +49,7 @@ fn points(sweep: &Overview, width: usize) -> Vec<Text> {
     }
     let mut goals = sweep.expectations();
     // Expectations that hold everywhere give way to those that do not.
-    let missed = goals.iter().filter(|it| sweep.is_missed(it.kind)).count();
+    let missed = goals.iter().filter(|it| sweep.misses(it.kind) > 0).count();
     goals.truncate(if missed == 0 { GOALS_MAX - 1 } else { missed.min(GOALS_MAX) });
     let table = sweep.table(&goals, &sweep.varying());
     let (mut widths, result) = (findings::widths(&table), sweep.axes.0.len());

@@ -29,7 +29,7 @@ pub(crate) fn page(compared: &Compared) -> Result<String, ReportError> {
         let sets = [(LETTERS[0], &a?.samples[..]), (LETTERS[1], &b?.samples[..])];
         Some(Chart::over_seeds(&name.title(), a?.unit, None, &sets))
     };
-    let charts = compared.differing().into_iter().filter_map(|it| of_figure(it.0));
+    let charts = compared.largest(true).into_iter().filter_map(|it| of_figure(&it));
     section(&mut page, "Figures that differ most", &Vec::from_iter(charts))?;
     if !expectations.is_empty() {
         let rows = Vec::from_iter(expectations.iter().map(row));

@@ -67,11 +67,12 @@ impl Compared {
 
     /// The largest difference in one sentence.
     pub(crate) fn remark(&self) -> String {
-        let Some((name, _)) = self.differing().into_iter().next() else {
-            return "No other figure differs by more than chance.".into();
-        };
-        let [a, b] = self.medians(name).unwrap_or_default();
-        format!("{} differs most: {a} with A, and {b} with B.", name.short())
+        let largest = self.largest(false).into_iter().next();
+        match largest.and_then(|name| Some((name.title(), self.medians(&name)?))) {
+            Some((title, [a, b])) => format!("{title} differs most: {a} with A, and {b} with B."),
+            None if self.certain().next().is_some() => "The figures differ only slightly.".into(),
+            None => "No figure differs by more than chance.".into(),
+        }
     }
 
     /// The medians of a figure with their unit; `None` for a verdict.
@@ -98,23 +99,30 @@ impl Compared {
         [missed, met].concat()
     }
 
-    /// The figures that differ by more than chance: the largest differences, or else a few small ones.
-    pub(crate) fn differing(&self) -> Vec<(&Name, &Metric)> {
-        let [a, b] = self.figures.clone();
+    /// The figures that differ by more than chance.
+    fn certain(&self) -> impl Iterator<Item = (&Name, &Metric)> {
         let Comparison { names, metrics, .. } = &self.comparison;
-        let all = names.iter().zip(metrics).filter(|it| it.1.differs());
-        let all = Vec::from_iter(all.filter(|it| Figure::find(&a, it.0).is_some()));
-        let keep = |mut figures: Vec<Figure>| {
-            figures.retain(|figure| all.iter().any(|it| *it.0 == figure.name));
-            figures
-        };
-        let (a, b) = (keep(a), keep(b));
-        let largest =
-            varying(&[(&self.sides[0].goals, &a), (&self.sides[1].goals, &b)], DIFFERING_MAX);
+        names.iter().zip(metrics).filter(|(name, it)| it.differs() && self.medians(name).is_some())
+    }
+
+    /// Those that differ most. `is_beside_expectations` leaves out the figures that an expectation already shows.
+    pub(super) fn largest(&self, is_beside_expectations: bool) -> Vec<Name> {
+        let (certain, none) = (Vec::from_iter(self.certain().map(|it| it.0)), Goals::default());
+        let [a, b] = self.figures.each_ref().map(|all| {
+            Vec::from_iter(all.iter().filter(|it| certain.contains(&&it.name)).cloned())
+        });
+        let goals =
+            self.sides.each_ref().map(|it| if is_beside_expectations { &it.goals } else { &none });
+        varying(&[(goals[0], &a), (goals[1], &b)], DIFFERING_MAX)
+    }
+
+    /// The largest differences, or else a few small ones.
+    pub(crate) fn differing(&self) -> Vec<(&Name, &Metric)> {
+        let largest = self.largest(false);
         if largest.is_empty() {
-            return all.into_iter().take(DIFFERING_MAX / 2).collect();
+            return self.certain().take(DIFFERING_MAX / 2).collect();
         }
-        largest.iter().filter_map(|name| all.iter().find(|it| it.0 == name).copied()).collect()
+        largest.iter().filter_map(|name| self.certain().find(|it| it.0 == name)).collect()
     }
 
     /// Warns that there are too few seeds.

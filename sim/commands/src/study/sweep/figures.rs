@@ -100,6 +100,7 @@ impl Name {
                 format!("latency of {}{}, 99th percentile", it.label(), in_zone(zone))
             }
             (Subject::Zone(zone), _, Some(it)) => format!("{}{}", it.label(), in_zone(zone)),
+            _ if key == DATAGRAM_RATE => "datagrams sent per node and second".into(),
             _ if key == FAILOVER => "time from the loss of a leader to the next write".into(),
             _ => match pool_metrics().into_iter().flatten().find(|it| it.key == key) {
                 Some(metric) => metric.label.into(),

@@ -1,5 +1,9 @@
 //! The answer of a whole sweep, which its page and the terminal share: where the expectations hold, and what varies.
 
+use std::cmp::Reverse;
+
+use uwasa_core::collections::Order as _;
+
 use super::boundary::{edge, place};
 use super::figures::{Figure, varying};
 use super::findings::{Finding, Verdicts, result};
@@ -67,18 +71,19 @@ impl Overview {
         Some(format!("Missed{place}: {} ({}).{more}", first.words, first.measured()))
     }
 
-    /// Each expectation at the first point that has it. Those that some point misses come first.
+    /// Each expectation at the first point that has it. Those that most points miss come first.
     pub(crate) fn expectations(&self) -> Vec<&Goal> {
         let mut all: Vec<&Goal> = Vec::new();
         for goal in self.points.iter().flat_map(|it| it.goals.expectations()) {
             all.extend(all.iter().all(|it| it.kind != goal.kind).then_some(goal));
         }
-        let (missed, met): (Vec<_>, Vec<_>) = all.iter().partition(|it| self.is_missed(it.kind));
-        [missed, met].concat()
+        all.order_by_key(|it| Reverse(self.misses(it.kind)));
+        all
     }
 
-    pub(crate) fn is_missed(&self, kind: Kind) -> bool {
-        self.points.iter().filter_map(|it| it.goals.get(kind)).any(|it| !it.is_met())
+    /// The number of points that miss a goal.
+    pub(crate) fn misses(&self, kind: Kind) -> usize {
+        self.points.iter().filter_map(|it| it.goals.get(kind)).filter(|it| !it.is_met()).count()
     }
 
     /// The words of an expectation. An axis can change them, as `expect[0].detected.within` does.

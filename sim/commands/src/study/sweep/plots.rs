@@ -100,7 +100,8 @@ impl Chart {
         sets: &[(&str, &[Option<f64>])],
     ) -> Self {
         let values = sets.iter().flat_map(|it| it.1).copied().chain(bounds(limits));
-        let (x, end) = scale(unit, &sorted(values.flatten()), false);
+        // With a zero the axis is linear. The numbers of a logarithmic one would not fit side by side.
+        let (x, end) = scale(unit, &sorted(values.flatten().chain([0.0])), false);
         let (mut lines, mut caption) = (Vec::new(), String::new());
         for (&(label, samples), color) in sets.iter().zip(COLORS).filter(|it| !it.0.1.is_empty()) {
             let known = sorted(samples.iter().flatten().map(|it| it * factor(unit)));
@@ -133,9 +134,9 @@ impl Chart {
         let Heat { columns, cells, rows } = &self.heat;
         let is_wide = columns.len() > NARROW_COLUMNS_MAX || rows.len() > 1;
         let lines = u32::try_from(cells.len() / columns.len().max(1)).unwrap_or(u32::MAX);
-        let height = if cells.is_empty() { 400 } else { (130 + 56 * lines.min(20)).max(260) };
+        let height = if cells.is_empty() { 440 } else { (130 + 62 * lines.min(20)).max(260) };
         let svg =
-            self.plot.untitled_svg(&self.heat, (if is_wide { 1_400 } else { 690 }, height))?;
+            self.plot.untitled_svg(&self.heat, (if is_wide { 1_600 } else { 800 }, height))?;
         page.raw(if is_wide { "<figure class=\"whole\">\n" } else { "<figure>\n" });
         page.element("h3", &self.plot.title);
         page.raw(svg);

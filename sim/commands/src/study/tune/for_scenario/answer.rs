@@ -1,11 +1,12 @@
 //! The result of a search in words, for the terminal, the page and JSON.
 
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::counted;
 
 use super::super::{Answer, Standing};
 use super::Question;
 use super::agent::Configuration;
-use super::search::{Candidate, Found, Seen, representatives};
+use super::search::{Candidate, Found, Seen, nearest};
 use crate::study::sweep::{Figure, Goal, Kind, Name, varying};
 
 /// The most candidates that are shown if none passes.
@@ -93,13 +94,16 @@ impl Tuning<'_> {
     }
 
     /// The goals that people read about: all expectations, and any other goal that the best or the scenario's own settings miss.
+    /// Those that the best settings miss come first, and then those that they have repaired.
     pub(super) fn goals(&self) -> Vec<&Goal> {
         let is_shown = |it: &&Goal| {
             matches!(it.kind, Kind::Expectation(_))
                 || !it.is_met()
                 || self.own().missed().contains(&it.kind)
         };
-        self.evidence().goals.0.iter().filter(is_shown).collect()
+        let mut goals = Vec::from_iter(self.evidence().goals.0.iter().filter(is_shown));
+        goals.order_by_key(|it| (it.is_met(), !self.own().missed().contains(&it.kind)));
+        goals
     }
 
     /// The verdict on each goal, and what the scenario's own settings gave if the best ones are others.
@@ -179,7 +183,7 @@ impl Tuning<'_> {
     /// A sentence for each conflict.
     pub(crate) fn conflict_words(&self) -> Vec<String> {
         let sentence = |goals: Vec<&Goal>| match &goals[..] {
-            [only] => format!("No tested settings meet this one: {}.", only.words),
+            [only] => format!("All tested settings miss this: {}.", only.words),
             _ => format!(
                 "These conflict; each can be met, but not together: {}.",
                 Vec::from_iter(goals.iter().map(|it| it.words.as_str())).join("; and ")
@@ -190,10 +194,10 @@ impl Tuning<'_> {
 
     fn nearest_all(&self) -> impl Iterator<Item = &Candidate> {
         let Found { candidates, ranking, .. } = &self.found;
-        representatives(candidates, ranking).into_iter().map(|at| &candidates[at])
+        nearest(candidates, ranking).into_iter().map(|at| &candidates[at])
     }
 
-    /// If nothing passes, the nearest candidates that miss different goals: their changes, and each goal that they miss.
+    /// If nothing passes, the nearest candidates: their changes, and each goal that they miss.
     pub(crate) fn nearest(&self) -> Vec<(String, Vec<String>)> {
         let describe = |it: &Candidate| {
             let goals = it.confirmation.as_ref().unwrap_or(&it.seen).goals.0.iter();

@@ -102,8 +102,7 @@ fn page(tuning: &Tuning<'_>) -> Result<String, ReportError> {
 /// The figure of the goal that matters most: one that the best candidate misses, or else one that the scenario's own settings miss.
 fn chart(tuning: &Tuning<'_>) -> Option<Chart> {
     let own = |goal: &Goal| tuning.own().seen.goals.get(goal.kind);
-    let drawable = tuning.goals().into_iter().filter(|it| it.limits.is_some());
-    let goal = drawable.min_by_key(|it| (it.is_met(), own(it).is_none_or(Goal::is_met)))?;
+    let goal = tuning.goals().into_iter().find(|it| it.limits.is_some())?;
     let mut sets = Vec::new();
     if !tuning.changes().is_empty() {
         let label = if tuning.found.chosen.is_some() { "the new settings" } else { "the nearest" };

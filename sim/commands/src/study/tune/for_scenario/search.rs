@@ -262,9 +262,7 @@ impl Search<'_> {
         open.retain(|it| !self.candidates[*it].is_expanded);
         let mut beam = representatives(&self.candidates, &open);
         beam.truncate(BEAM - 1);
-        let others = Vec::from_iter(open.into_iter().filter(|it| !beam.contains(it)));
-        beam.extend(others.into_iter().take(BEAM - beam.len()));
-        beam
+        filled(beam, &open)
     }
 
     /// The valid choices that differ from a candidate's in one knob: by any value, or else only by [`STRIDES`].
@@ -324,7 +322,7 @@ impl Search<'_> {
     /// Nothing has passed. Runs more seeds of the candidates that the answer names, so that it does not rest on one lucky run.
     fn settle(&mut self) -> Result<(), TuneError> {
         loop {
-            let mut named = representatives(&self.candidates, &self.ranked(self.simulated()));
+            let mut named = nearest(&self.candidates, &self.ranked(self.simulated()));
             named.retain(|it| self.candidates[*it].screened < SHOWN);
             if self.run(&named, 2)? == 0 {
                 return Ok(());
@@ -398,7 +396,7 @@ fn note(seen: &mut Seen, seed: u64, row: &RunRow, wants_answers: bool) {
 }
 
 /// Of ranked candidates, those that meet a goal, or a combination of goals, which no better one meets.
-pub(super) fn representatives(candidates: &[Candidate], ranked: &[usize]) -> Vec<usize> {
+fn representatives(candidates: &[Candidate], ranked: &[usize]) -> Vec<usize> {
     let mut chosen: Vec<(usize, Vec<Kind>)> = Vec::new();
     for at in ranked {
         let missed = candidates[*at].missed();
@@ -407,4 +405,15 @@ pub(super) fn representatives(candidates: &[Candidate], ranked: &[usize]) -> Vec
         }
     }
     chosen.into_iter().map(|it| it.0).collect()
+}
+
+/// Of ranked candidates, those that an answer names: the representatives, and the next best if they are fewer than [`BEAM`].
+pub(super) fn nearest(candidates: &[Candidate], ranked: &[usize]) -> Vec<usize> {
+    filled(representatives(candidates, ranked), ranked)
+}
+
+fn filled(mut chosen: Vec<usize>, ranked: &[usize]) -> Vec<usize> {
+    let others = Vec::from_iter(ranked.iter().filter(|it| !chosen.contains(it)));
+    chosen.extend(others.into_iter().take(BEAM.saturating_sub(chosen.len())));
+    chosen
 }
