@@ -118,7 +118,7 @@ pub(super) fn all(pool: &PoolSummary<'_>) -> Vec<Answer> {
     if pool.results.is_empty() {
         return vec![Answer::new("no results", "because no run finished", String::new())];
     }
-    let topics = Topic::all(pool.scenario, &pool.results);
+    let topics = Topic::all(pool.shown_scenario(), &pool.results);
     let mut each: Vec<std::vec::IntoIter<Answer>> =
         topics.iter().map(|topic| about(*topic, pool).into_iter()).collect();
     let mut answers: Vec<Answer> =
@@ -294,7 +294,7 @@ fn false_positives(pool: &PoolSummary<'_>) -> Answer {
 
 /// How many nodes of an update are away at a time.
 fn away(pool: &PoolSummary<'_>) -> Answer {
-    let returns = Returns::new(pool.scenario);
+    let returns = Returns::new(pool);
     let most = |result: &SeedResult| returns.away(result).into_iter().map(|(_, it)| it).max();
     let worst = pool.results.iter().filter_map(most).max().unwrap_or(0);
     let nodes = counted(pool.scenario.members().len(), "node");
@@ -310,6 +310,9 @@ fn away(pool: &PoolSummary<'_>) -> Answer {
 fn unseen(pool: &PoolSummary<'_>) -> Answer {
     let first = pool.scenario.faults.iter().map(|fault| fault.at).min().unwrap_or(0);
     let worst = pool.results.iter().filter(|it| !it.convergence.is_empty()).map(|result| {
+        // A seed that draws its own faults may have its first one earlier.
+        let formed = result.converged_at.filter(|_| pool.scenario.draws_per_seed());
+        let first = formed.map_or(first, |it| it.min(first));
         let after = result.convergence.iter().filter(|point| point.at >= first);
         Some(after.map(unlisted).fold(0.0, f64::max))
     });

@@ -1,6 +1,7 @@
 //! One kind of chart for all figures: curves and bands over two axes, with a legend.
 
 mod heat;
+mod labels;
 mod lanes;
 mod legend;
 
@@ -9,7 +10,7 @@ use uwasa_sim_base::count;
 use super::axis::Axis;
 use super::canvas::{Align, Brush, Color, DrawError, Paint};
 pub use heat::{Heat, Shade};
-pub(super) use lanes::{Area, Bar, Fill, Lane, Lanes};
+pub(super) use lanes::{Area, Bar, Fill, Lane, Lanes, row_name};
 use legend::Legend;
 
 /// Okabe and Ito's colours, which stay apart for colour-blind eyes.

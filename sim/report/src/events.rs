@@ -55,10 +55,20 @@ impl Named<'_> {
     }
 
     pub(super) fn in_words(&self) -> String {
+        self.words(0)
+    }
+
+    /// The same without a time for the events that no cut holds back, if all of those are lost.
+    pub(super) fn in_brief(&self) -> String {
+        self.words(self.lost())
+    }
+
+    /// The time of the events that no cut holds back is given if there are more than `least`.
+    fn words(&self, least: usize) -> String {
         let [free, held] = [&self.times, &self.held_back].map(|it| it.quantiles().seeds);
         let [sent, lost] = [free + held, self.lost()].map(|it| grouped(it as u64));
         let mut text = format!("{sent} sent, {lost} lost");
-        if free > 0 {
+        if free > least {
             text += &format!("; until all live nodes had it: {}", self.times.range(3, " s"));
         }
         if held > 0 {

@@ -56,6 +56,13 @@ impl<'a> Subject<'a> {
     pub(super) fn bounds(self) -> [Option<f64>; 2] {
         match self {
             Self::Gossip(Expect { kind: ExpectKind::NoFalseFailures, .. }) => [None, Some(0.0)],
+            Self::Gossip(Expect {
+                kind: ExpectKind::EventCoverage { within, .. } | ExpectKind::Detected { within, .. },
+                ..
+            }) => [None, Some(seconds(*within))],
+            Self::Gossip(Expect { kind: ExpectKind::Query { within, .. }, .. }) => {
+                [None, within.map(seconds)]
+            }
             Self::Gossip(_) => [None, None],
             Self::Failover(it) => [None, Some(seconds(it.within))],
             Self::Objective(it) => [it.at_least, it.at_most].map(|bound| {

@@ -10,6 +10,7 @@ use uwasa_sim_scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_l
 
 use super::facts::portable;
 use super::markup::{Page, escape};
+use super::missed::Missed;
 use super::{ReportError, first, html, invariants};
 
 /// Most faults of the WAN that the page lists.
@@ -44,6 +45,20 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
     let (seeds, time) = (counted(outcome.seeds.len(), "seed"), trimmed(seconds(pool.duration), 3));
     page.element("span class=\"none\"", &format!("{seeds}, {time} s of virtual time each"));
     page.raw("</p>\n");
+    if let Some((pool, missed)) =
+        summary.datacenters.iter().find_map(|it| Some((it, Missed::first(it)?)))
+        && outcome.invariants.iter().all(|it| it.fail == 0)
+    {
+        missed.statement(&mut page, &format!(" in {}", pool.scenario.name));
+        let (figures, own) = super::all_figures(pool);
+        let figure = figures.iter().find(|it| Some(&it.stem) == own.first());
+        if let Some(picture) =
+            figure.map(|it| first::Picture::of(it, first::BELOW_TABLE)).transpose()?.flatten()
+        {
+            first::figure(&mut page, &picture);
+        }
+    }
+    first::warnings(&mut page, summary.root());
     if let Some(figure) = outages::figure(summary)
         && let Some(picture) = first::Picture::of(&figure, first::BELOW_TABLE)?
     {
@@ -53,7 +68,7 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
     between(&mut page, &summary.routes);
     page.raw("</header>\n");
     page.element("p class=\"lead\"", &first::unwrapped(&pool.description));
-    faults(&mut page, pool);
+    faults(&mut page, summary.root());
     invariants::section(&mut page, summary.root());
     page.fold("The scenario", "the file, and the command that reruns it", false, |page| {
         page.element("pre", &pool.text);
@@ -147,13 +162,16 @@ fn label(pool: &Scenario, index: u32, fault: &Fault) -> String {
     fault_label(pool, &pool.faults[index as usize].kind, None)
 }
 
-fn faults(page: &mut Page, pool: &Scenario) {
+fn faults(page: &mut Page, root: &PoolSummary<'_>) {
+    let pool = root.shown_scenario();
     let faults = &pool.faults;
+    let seed = root.shown().filter(|_| pool.is_drawn()).map(|it| format!(" in seed {}", it.seed));
+    let gist = counted(faults.len(), "fault") + &seed.unwrap_or_default();
     let time = |at| format!("{} s", trimmed(seconds(at), 3));
     let row = |(index, fault): (u32, &Fault)| {
         vec![label(pool, index, fault), time(fault.at), fault.until.map_or("–".to_owned(), time)]
     };
-    page.fold("Faults of the WAN", &counted(faults.len(), "fault"), !faults.is_empty(), |page| {
+    page.fold("Faults of the WAN", &gist, !faults.is_empty(), |page| {
         page.table(
             &["Fault", "#from", "#until"],
             &(0..).zip(faults).take(FAULTS_SHOWN).map(row).collect::<Vec<_>>(),

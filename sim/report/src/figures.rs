@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use uwasa_sim_base::{counted, quantile, reached, seconds, sorted};
+use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::{EventSpread, SeedResult};
-use uwasa_sim_scenario::{Datacenter, named};
+use uwasa_sim_scenario::named;
 
 use super::answers::Topic;
 use super::axis::{Axis, round_up};
@@ -40,11 +41,8 @@ impl Figure {
 }
 
 /// Every figure of a report, in the order of the page.
-pub(super) fn all(
-    scenario: &Datacenter,
-    results: &[SeedResult],
-    under_serf: &[SeedResult],
-) -> Vec<Figure> {
+pub(super) fn all(pool: &PoolSummary<'_>) -> Vec<Figure> {
+    let (scenario, results, under_serf) = (pool.shown_scenario(), &pool.results, &pool.under_serf);
     let facts = Facts::new(scenario);
     let mut figures = convergence(&facts, results, under_serf);
     figures.extend(timeline::formation(&facts, scenario, results));
@@ -56,7 +54,7 @@ pub(super) fn all(
     let topics = Topic::all(scenario, results);
     if topics.iter().any(|it| it.picture(scenario) == missing::STEM) {
         let update = topics.contains(&Topic::Rolling);
-        figures.extend(missing::figure(&facts, scenario, results, update));
+        figures.extend(missing::figure(&facts, pool, update));
     }
     figures.extend(coordinates::figure(&facts, scenario, results));
     figures
@@ -146,10 +144,14 @@ fn one_event(
     };
     Figure {
         stem,
-        title: format!("Dissemination of the event “{}”", named(name)),
+        title: event_title(name),
         caption: convergence_caption(facts, spreads, !under_serf.is_empty()),
         chart: Some(chart),
     }
+}
+
+pub(super) fn event_title(name: &str) -> String {
+    format!("Dissemination of the event “{}”", named(name))
 }
 
 /// It is logarithmic if the event spreads so fast that its curve would lie on the other axis.

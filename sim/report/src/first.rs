@@ -10,8 +10,9 @@ use super::chart::Chart;
 use super::facts::Facts;
 use super::figures::Figure;
 use super::markup::Page;
+use super::missed::Missed;
 use super::split_checks::{self, Checks};
-use super::{Configuration, ReportError, keys, servers, split, zones};
+use super::{Configuration, ReportError, keys, latency, servers, split, zones};
 
 /// The style of several pictures in one place.
 pub(super) const TABS: &str = include_str!("../assets/tabs.css");
@@ -36,27 +37,33 @@ pub(super) struct Picture {
 }
 
 impl Picture {
-    /// Those that show what the scenario is about, in their order; none if nothing was measured.
+    /// Those that show what was asked, in their order; none if nothing was measured. `of_miss` names the first ones.
     pub(super) fn all(
         pool: &PoolSummary<'_>,
         figures: &[Figure],
+        of_miss: &[String],
     ) -> Result<Vec<Self>, ReportError> {
         let drawn = |stem: &str| figures.iter().find(|it| it.stem == stem && it.chart.is_some());
         let of_servers = [zones::STEM, servers::LEADERS, servers::LOGS, keys::STEM];
-        let tabs = figures.iter().filter(|it| of_servers.contains(&it.stem.as_str()));
-        let tabs: Vec<&Figure> = tabs.filter(|it| it.chart.is_some()).collect();
-        if !tabs.is_empty() {
-            return tabs
-                .into_iter()
-                .chain(drawn(split::STEM))
-                .filter_map(|it| Self::of(it, BELOW_TABLE).transpose())
-                .collect();
+        let mut usual = Vec::from_iter(
+            figures
+                .iter()
+                .filter(|it| of_servers.contains(&it.stem.as_str()) && it.chart.is_some()),
+        );
+        let size = if usual.is_empty() { WIDE } else { BELOW_TABLE };
+        if usual.is_empty() {
+            let scenario = pool.shown_scenario();
+            let of_topics =
+                Topic::all(scenario, &pool.results).into_iter().map(|it| it.picture(scenario));
+            usual.extend([split::STEM].into_iter().chain(of_topics).chain(ALWAYS).find_map(drawn));
+        } else {
+            usual.extend(drawn(split::STEM));
         }
-        let topics = Topic::all(pool.scenario, &pool.results);
-        let of_topics = topics.iter().map(|topic| topic.picture(pool.scenario));
-        let mut wanted = [split::STEM].into_iter().chain(of_topics).chain(ALWAYS);
-        let Some(figure) = wanted.find_map(drawn) else { return Ok(Vec::new()) };
-        Ok(Self::of(figure, WIDE)?.into_iter().collect())
+        let at = if is_healthy(pool) { 0 } else { usual.len().min(1) };
+        usual.splice(at..at, drawn(latency::STEM));
+        usual.retain(|it| !of_miss.contains(&it.stem));
+        let all = of_miss.iter().filter_map(|it| drawn(it)).chain(usual);
+        all.filter_map(|it| Self::of(it, size).transpose()).collect()
     }
 
     pub(super) fn of(figure: &Figure, wide: Size) -> Result<Option<Self>, ReportError> {
@@ -82,29 +89,25 @@ pub(super) fn screen(
 ) {
     let scenario = pool.scenario;
     verdict(page, pool, std::slice::from_ref(pool));
+    let missed = Missed::first(pool);
     status(page, pool, configuration);
-    // There is room for one of these above the picture. The others follow it.
+    missed.iter().for_each(|it| it.statement(page, ""));
+    warnings(page, pool);
+    // There is room for one of these above the picture, unless a missed expectation takes it. The others follow the picture.
     let (writes, checks) = (zones::measured(pool), Checks::of(pool));
-    match (writes, &checks) {
+    let overview = |page: &mut Page| match (writes, &checks) {
         (Some(writes), _) => zones::screen(page, pool, writes),
         (None, Some(checks)) => split_checks::page::list(page, pool, checks),
         (None, None) => tiles(page, pool),
+    };
+    if missed.is_none() {
+        overview(page);
     }
-    if pictures.len() > 1 {
-        page.raw("<div class=\"tabs\">\n");
-        for (index, picture) in pictures.iter().enumerate() {
-            let (stem, checked) = (&picture.stem, if index == 0 { " checked=\"\"" } else { "" });
-            page.raw(format_args!(
-                "<input type=\"radio\" name=\"picture\" id=\"picture-{stem}\"{checked}/>"
-            ));
-            page.element(&format!("label for=\"picture-{stem}\""), &picture.title);
-        }
-    }
-    pictures.iter().for_each(|picture| figure(page, picture));
-    if pictures.len() > 1 {
-        page.raw("</div>\n");
-    }
+    tabs(page, pictures);
     page.raw("</header>\n");
+    if missed.is_some() {
+        overview(page);
+    }
     if let Some(checks) = checks.as_ref().filter(|_| writes.is_some()) {
         split_checks::page::list(page, pool, checks);
     }
@@ -122,6 +125,37 @@ pub(super) fn screen(
         scenario.config_hash
     );
     page.element("p class=\"none\"", &setting);
+}
+
+/// Whether clients had no outage in the seed that is shown, or none that a fault caused.
+fn is_healthy(pool: &PoolSummary<'_>) -> bool {
+    let shown = pool.writes.as_ref().zip(pool.shown_index()).and_then(|(it, at)| it.seeds.get(at));
+    pool.outcome.invariants.iter().all(|it| it.fail == 0)
+        && (!zones::has_faults(pool.scenario) || shown.is_some_and(|it| it.impact.is_unharmed()))
+}
+
+/// The warning that the seeds share their draws, which limits what the verdict says.
+pub(super) fn warnings(page: &mut Page, pool: &PoolSummary<'_>) {
+    if let Some(text) = &pool.warning {
+        page.element("p class=\"warning\"", &format!("Warning: {text}"));
+    }
+}
+
+fn tabs(page: &mut Page, pictures: &[Picture]) {
+    if pictures.len() > 1 {
+        page.raw("<div class=\"tabs\">\n");
+        for (index, picture) in pictures.iter().enumerate() {
+            let (stem, checked) = (&picture.stem, if index == 0 { " checked=\"\"" } else { "" });
+            page.raw(format_args!(
+                "<input type=\"radio\" name=\"picture\" id=\"picture-{stem}\"{checked}/>"
+            ));
+            page.element(&format!("label for=\"picture-{stem}\""), &picture.title);
+        }
+    }
+    pictures.iter().for_each(|picture| figure(page, picture));
+    if pictures.len() > 1 {
+        page.raw("</div>\n");
+    }
 }
 
 fn tiles(page: &mut Page, pool: &PoolSummary<'_>) {
@@ -178,18 +212,18 @@ pub(super) fn verdict(page: &mut Page, root: &PoolSummary<'_>, datacenters: &[Po
     page.element(&format!("span class=\"verdict {class}\""), &text);
 }
 
-/// The rest of the status line: the first failure, the seed that is shown, and the configuration files.
+/// The rest of the status line: the first violation, the result under Serf's rules, the seed that is shown, and the configuration files.
 fn status(page: &mut Page, pool: &PoolSummary<'_>, configuration: &Configuration) {
-    let broken: Vec<_> = pool.outcome.invariants.iter().filter(|it| it.fail > 0).collect();
-    let missed: Vec<_> = pool.outcome.expects.iter().filter(|it| !it.met).collect();
-    let first = broken.first().map(|it| format!("Violated: {}", it.name));
-    let first = first.or_else(|| Some(format!("Expected: {}", missed.first()?.expected)));
-    match first {
-        Some(first) if broken.len() + missed.len() > 1 => {
-            page.element("span", &format!("{}, and more below", short(&first, 120)));
-        }
-        Some(first) => page.element("span", &short(&first, 140)),
-        None => {}
+    let mut broken = pool.outcome.invariants.iter().filter(|it| it.fail > 0);
+    if let Some(first) = broken.next() {
+        let has_more = broken.next().is_some() || pool.outcome.expects.iter().any(|it| !it.met);
+        let more = if has_more { ", and more below" } else { "" };
+        page.element("span", &format!("Violated: {}{more}", short(first.name, 120)));
+    }
+    if !pool.serf_expects.is_empty() {
+        let (met, all) =
+            (pool.serf_expects.iter().filter(|it| it.met).count(), pool.serf_expects.len());
+        page.element("span", &format!("Under Serf's rules: {met} of {all} met."));
     }
     if let Some(text) = recorded_seed(pool) {
         page.element("span class=\"none\"", &text);
@@ -200,9 +234,10 @@ fn status(page: &mut Page, pool: &PoolSummary<'_>, configuration: &Configuration
     page.raw("</p>\n");
 }
 
-/// Which seed is shown in detail, where it matters: after a miss, and for the charts of servers.
+/// Which seed is shown in detail, where it matters: after a miss, for the charts of servers, and for the faults that it has drawn.
 fn recorded_seed(pool: &PoolSummary<'_>) -> Option<String> {
-    let matters = pool.results.len() > 1 && (!pool.outcome.met || pool.writes.is_some());
+    let matters = pool.results.len() > 1
+        && (!pool.outcome.met || pool.writes.is_some() || pool.scenario.draws_per_seed());
     let seed = pool.history.as_ref().filter(|_| matters)?.seed;
     Some(match pool.shown() {
         Some(shown) if shown.seed == seed => format!("Shown: seed {seed}, {}.", shown.why),

@@ -3,7 +3,7 @@
 use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::outcome::{ExpectOutcome, Outcome};
-use uwasa_sim_scenario::{Datacenter, Scenario};
+use uwasa_sim_scenario::Scenario;
 
 use super::facts::{Facts, places, portable};
 use super::figures::Figure;
@@ -33,7 +33,7 @@ pub(super) fn page(
         let own = figures.iter().filter(|it| it.0.stem.starts_with(overlay::REAL));
         real::section(&mut page, pool, real, &Vec::from_iter(own.filter_map(|it| it.1.as_deref())));
     }
-    verdicts(&mut page, scenario, outcome);
+    verdicts(&mut page, pool);
     invariants::section(&mut page, pool);
     zones::lock_section(&mut page, pool);
     if let Some(recorded) = recorded {
@@ -57,7 +57,8 @@ pub(super) fn page(
 }
 
 /// What was expected in detail. It is open if something was missed.
-fn verdicts(page: &mut Page, scenario: &Datacenter, outcome: &Outcome) {
+fn verdicts(page: &mut Page, pool: &PoolSummary<'_>) {
+    let outcome = &pool.outcome;
     let all = outcome.expects.len();
     let met = outcome.expects.iter().filter(|it| it.met).count();
     let gist =
@@ -66,17 +67,23 @@ fn verdicts(page: &mut Page, scenario: &Datacenter, outcome: &Outcome) {
         if all == 0 {
             page.element("p class=\"none\"", "The scenario file has no expectations.");
         } else {
-            expectations(page, scenario, outcome);
+            expectations(page, pool);
         }
     });
 }
 
-fn expectations(page: &mut Page, scenario: &Datacenter, outcome: &Outcome) {
+fn expectations(page: &mut Page, pool: &PoolSummary<'_>) {
     page.raw(
         "<div class=\"wide\"><table>\n<tr><th>Expectation</th><th>Verdict</th><th>Measured</th>",
     );
-    page.raw("<th class=\"n\">Seeds</th></tr>\n");
-    for (expect, place) in outcome.expects.iter().zip(places(scenario)) {
+    page.raw("<th class=\"n\">Seeds</th>");
+    if !pool.serf_expects.is_empty() {
+        page.element("th", "Under Serf's rules");
+    }
+    page.raw("</tr>\n");
+    for (index, (expect, place)) in
+        pool.outcome.expects.iter().zip(places(pool.scenario)).enumerate()
+    {
         page.raw("<tr><td>");
         page.raw(escape(&expect.expected));
         if !expect.reason.is_empty() {
@@ -87,14 +94,22 @@ fn expectations(page: &mut Page, scenario: &Datacenter, outcome: &Outcome) {
         page.raw(format_args!("</td><td><span class=\"tag {class}\">{word}</span></td><td>"));
         page.raw(escape(&expect.measured));
         missed_seeds(page, expect);
-        page.raw(format_args!("</td><td class=\"n\">{} of {}", expect.held, expect.seeds));
+        page.raw(format_args!("</td><td class=\"n\">{}", met_in(expect)));
         if expect.seeds_ppm < 1_000_000 {
             let share = trimmed(f64::from(expect.seeds_ppm) / 1e4, 4);
             page.element("small", &format!("{share} % required"));
         }
+        if let Some(serf) = pool.serf_expects.get(index) {
+            page.raw(format_args!("</td><td>{}", met_in(serf)));
+            page.element("small", &serf.measured);
+        }
         page.raw("</td></tr>\n");
     }
     page.raw("</table></div>\n");
+}
+
+fn met_in(expect: &ExpectOutcome) -> String {
+    format!("met in {} of {}", expect.held, counted(expect.seeds, "seed"))
 }
 
 fn missed_seeds(page: &mut Page, expect: &ExpectOutcome) {

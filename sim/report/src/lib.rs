@@ -29,8 +29,11 @@ mod html;
 pub mod invariants;
 pub mod junit;
 mod keys;
+mod latency;
 mod markup;
+mod missed;
 mod missing;
+mod notice;
 mod order;
 mod overlaps;
 pub mod overlay;
@@ -132,21 +135,12 @@ pub fn save_pool(
     configuration: &Configuration,
     out: &Path,
 ) -> Result<Vec<PathBuf>, ReportError> {
-    let (scenario, writes, history) = (pool.scenario, pool.writes.as_ref(), pool.history.as_ref());
-    let servers = writes.and_then(WriteFigures::recorded);
+    let history = pool.history.as_ref();
+    let servers = pool.writes.as_ref().and_then(WriteFigures::recorded);
     let mut files: Vec<(String, Vec<u8>)> = Vec::new();
     let mut page = Vec::new();
-    let mut figures = figures::all(scenario, &pool.results, &pool.under_serf);
-    figures.splice(0..0, split::figure(pool));
-    if let Some(writes) = writes {
-        figures.insert(0, writes::figure(&facts::Facts::new(scenario), writes));
-    }
-    if let (Some(document), Some(servers)) = (history, servers) {
-        let seed = servers::RecordedSeed { scenario, document, servers };
-        figures.splice(0..0, servers::figures(seed));
-    }
-    figures.extend(overlay::real_figures(pool));
-    let pictures = first::Picture::all(pool, &figures)?;
+    let (figures, of_miss) = all_figures(pool);
+    let pictures = first::Picture::all(pool, &figures, &of_miss)?;
     for figure in figures {
         let drawing = match &figure.chart {
             Some(chart) => {
@@ -169,9 +163,27 @@ pub fn save_pool(
     Ok(folder::exchange(out, &files, &is_ours)?)
 }
 
+/// The figures of one datacenter in the order of its page, and the names of those that show its first missed expectation.
+fn all_figures(pool: &PoolSummary<'_>) -> (Vec<figures::Figure>, Vec<String>) {
+    let (scenario, writes) = (pool.shown_scenario(), pool.writes.as_ref());
+    let mut figures = Vec::new();
+    if let Some((document, servers)) =
+        pool.history.as_ref().zip(writes.and_then(WriteFigures::recorded))
+    {
+        figures = servers::figures(servers::RecordedSeed { scenario, document, servers });
+    }
+    figures.extend(latency::figure(pool));
+    figures.extend(writes.map(|it| writes::figure(&facts::Facts::new(scenario), it)));
+    figures.extend(split::figure(pool));
+    figures.extend(figures::all(pool));
+    figures.extend(overlay::real_figures(pool));
+    let of_miss = missed::Missed::first(pool).map(|it| it.charts(&mut figures));
+    (figures, of_miss.unwrap_or_default())
+}
+
 /// Whether a report has files of this name.
 fn is_ours(name: &str) -> bool {
-    const STEMS: [&str; 15] = [
+    const STEMS: [&str; 18] = [
         "convergence",
         "formation",
         "dissemination",
@@ -187,6 +199,9 @@ fn is_ours(name: &str) -> bool {
         keys::STEM,
         zones::STEM,
         split::STEM,
+        latency::STEM,
+        missed::BY_SEED,
+        missed::TRAFFIC,
     ];
     let is_key = |stem: &str| {
         let number = stem.strip_prefix("servers-key-");

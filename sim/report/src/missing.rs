@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, seconds, trimmed};
+use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::{ConvergencePoint, SeedResult};
-use uwasa_sim_scenario::{Datacenter, Effect, Nanos};
+use uwasa_sim_scenario::Nanos;
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};
@@ -24,20 +25,17 @@ const STILL: &str = "Red: how many of them the average live member still lists, 
 const UNSEEN: &str = "Red: live members that the average live member does not list as alive. When both lines are at zero, all members are up \
     and see each other.";
 
-/// When processes are started again, by the name of their node; times ascend.
-pub(super) struct Returns<'a>(BTreeMap<&'a str, Vec<Nanos>>);
+/// When processes are started again, by the seed if each draws its own faults, and by the name of their node; times ascend.
+pub(super) struct Returns<'a>(BTreeMap<(Option<u64>, &'a str), Vec<Nanos>>);
 
 impl<'a> Returns<'a> {
-    /// Reads them off a scenario.
-    pub(super) fn new(scenario: &'a Datacenter) -> Self {
-        let mut all: BTreeMap<&str, Vec<Nanos>> = BTreeMap::new();
-        for fault in &scenario.faults {
-            let nature = fault.kind.nature();
-            if !matches!(nature.effect, Effect::Starts { .. } | Effect::Moves { .. }) {
-                continue;
-            }
-            for &node in nature.nodes.unwrap_or_default() {
-                all.entry(scenario.node_name(node)).or_default().push(fault.at);
+    pub(super) fn new(pool: &PoolSummary<'a>) -> Self {
+        let shared = pool.drawn_restarts.is_empty().then(|| pool.scenario.restarts());
+        let drawn = pool.results.iter().map(|it| Some(it.seed)).zip(&pool.drawn_restarts);
+        let mut all: BTreeMap<_, Vec<Nanos>> = BTreeMap::new();
+        for (seed, restarts) in drawn.chain(shared.iter().map(|it| (None, it))) {
+            for &(node, at) in restarts {
+                all.entry((seed, pool.scenario.node_name(node))).or_default().push(at);
             }
         }
         all.values_mut().for_each(|times| times.order());
@@ -45,8 +43,9 @@ impl<'a> Returns<'a> {
     }
 
     /// When the node is started again for the first time from `at` on.
-    fn after(&self, node: &str, at: Nanos) -> Option<Nanos> {
-        let times = self.0.get(node)?;
+    fn after(&self, result: &SeedResult, node: &str, at: Nanos) -> Option<Nanos> {
+        let times =
+            [Some(result.seed), None].into_iter().find_map(|seed| self.0.get(&(seed, node)))?;
         times.get(times.partition_point(|&start| start < at)).copied()
     }
 
@@ -55,7 +54,7 @@ impl<'a> Returns<'a> {
         let mut steps: Vec<(Nanos, bool)> = Vec::new();
         for gone in &result.departures {
             steps.push((gone.at, true));
-            steps.extend(self.after(&gone.node, gone.at).map(|at| (at, false)));
+            steps.extend(self.after(result, &gone.node, gone.at).map(|at| (at, false)));
         }
         // Who comes back in the instant in which another goes is back first.
         steps.order();
@@ -78,7 +77,7 @@ pub(super) fn unlisted(point: &ConvergencePoint) -> f64 {
 fn still_listed(returns: &Returns<'_>, result: &SeedResult) -> Vec<(f64, f64)> {
     let mut steps: Vec<(Nanos, f64)> = Vec::new();
     for gone in result.departures.iter().filter(|it| it.observers > 0) {
-        let back = returns.after(&gone.node, gone.at).unwrap_or(Nanos::MAX);
+        let back = returns.after(result, &gone.node, gone.at).unwrap_or(Nanos::MAX);
         let mut left = 1.0;
         steps.push((gone.at, left));
         // A few steps for each draw the same curve as one for each observer.
@@ -108,19 +107,15 @@ fn still_listed(returns: &Returns<'_>, result: &SeedResult) -> Vec<(f64, f64)> {
 
 /// Who is missing over the whole run; `None` if there is no series of who sees whom. An update has so many moments that the
 /// series leaves some out, so its picture is made of departures, each of which is known exactly.
-pub(super) fn figure(
-    facts: &Facts,
-    scenario: &Datacenter,
-    results: &[SeedResult],
-    update: bool,
-) -> Option<Figure> {
+pub(super) fn figure(facts: &Facts, pool: &PoolSummary<'_>, update: bool) -> Option<Figure> {
+    let (scenario, results) = (pool.shown_scenario(), &pool.results);
     let end = seconds(scenario.duration);
     let known: Vec<&SeedResult> = results.iter().filter(|it| !it.convergence.is_empty()).collect();
     if known.is_empty() || end <= 0.0 {
         return None;
     }
     let width = end / f64::from(COLUMNS);
-    let returns = Returns::new(scenario);
+    let returns = Returns::new(pool);
     let gone = highest(width, &known, |it| {
         returns.away(it).into_iter().map(|(at, away)| (seconds(at), count(away))).collect()
     });

@@ -190,7 +190,7 @@ fn view_chart(facts: &Facts, pool: &PoolSummary<'_>, simulated: &[SeedResult]) -
         y: Axis::percent("pairs of live nodes that see each other alive"),
         curves,
         bands,
-        flags: flags::of(pool.scenario),
+        flags: flags::of(pool.shown_scenario()),
         ..Chart::default()
     }
 }

@@ -9,7 +9,7 @@ use super::axis::{Axis, round_up};
 use super::canvas::Color;
 use super::chart::{
     BLUE, Bar, Chart, Curve, Fill, GREEN, Lane, Lanes, ORANGE, PURPLE, SKY, SOFT, Stroke,
-    VERMILLION,
+    VERMILLION, row_name,
 };
 use super::figures::{Figure, POINTS_MAX};
 use super::{flags, keys, timeline, zones};
@@ -85,7 +85,7 @@ fn who_led(seed: RecordedSeed<'_>) -> Figure {
     let RecordedSeed { scenario, document, servers } = seed;
     let end = document.duration;
     let lane = |server: u32| Lane {
-        label: named(scenario.node_name(server)),
+        label: row_name(scenario.node_name(server)),
         bars: [bars(servers, server, end), without_vote(servers, server, end)].concat(),
     };
     let mut rows: Vec<Lane> = servers.started().into_iter().map(lane).collect();

@@ -9,7 +9,7 @@ use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, named};
 
 use super::axis::Axis;
 use super::chart::{
-    Area, BLUE, Bar, Chart, Fill, GREEN, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION,
+    Area, BLUE, Bar, Chart, Fill, GREEN, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION, row_name,
 };
 use super::facts::Facts;
 use super::figures::Figure;
@@ -80,15 +80,19 @@ pub(super) fn figure(pool: &PoolSummary<'_>) -> Option<Figure> {
 }
 
 /// `a, b`, `host3`, `host1–host5` or `12 hosts`, and whether that is one thing.
-pub(super) fn name(scenario: &Scenario, group: &[NodeIndex]) -> (String, bool) {
+pub(super) fn name(
+    scenario: &Scenario,
+    group: &[NodeIndex],
+    shorten: fn(&str) -> String,
+) -> (String, bool) {
     let (members, regions) = (scenario.members(), &scenario.network.regions);
-    let node = |host: &NodeIndex| named(scenario.node_name(*host));
+    let node = |host: &NodeIndex| shorten(scenario.node_name(*host));
     match group {
         _ if group.len() == members.len() => ("all nodes".into(), false),
         [only] => (node(only), true),
         _ if is_of_zones(scenario, group) => {
             let names = regions.iter().zip(regions_of(scenario, group)).filter(|(_, has)| *has);
-            let names = Vec::from_iter(names.map(|(it, _)| named(it)));
+            let names = Vec::from_iter(names.map(|(it, _)| shorten(it)));
             (names.join(", "), names.len() == 1)
         }
         _ => {
@@ -124,7 +128,7 @@ pub(super) fn side_name(
 ) -> (String, bool) {
     let group = &groups[index];
     if group.len() < 2 || is_of_zones(scenario, group) {
-        return name(scenario, group);
+        return name(scenario, group, row_name);
     }
     let alike = |all: &[Vec<NodeIndex>]| all.iter().filter(|it| it.len() == group.len()).count();
     let size = grouped(group.len() as u64);
@@ -141,7 +145,7 @@ pub(super) fn side_name(
 fn members_of(scenario: &Scenario, groups: &[Vec<NodeIndex>]) -> String {
     let sentence = |index| {
         let (side, hosts) =
-            (side_name(scenario, groups, index).0, name(scenario, &groups[index]).0);
+            (side_name(scenario, groups, index).0, name(scenario, &groups[index], row_name).0);
         (side != hosts).then(|| format!(" “{side}” are {hosts}."))
     };
     (0..groups.len()).filter_map(sentence).collect()
@@ -199,7 +203,7 @@ fn partial(scenario: &Scenario, at: Nanos) -> Vec<String> {
     let named = scenario.faults.iter().filter(|it| it.at == at).find_map(|it| match &it.kind {
         FaultKind::Ring { reach } => Some(("ring", format!("each node reaches {}", 2 * reach))),
         FaultKind::Partition { groups, one_way: true } => {
-            Some(("one-way", format!("nothing leaves {}", name(scenario, &groups[0]).0)))
+            Some(("one-way", format!("nothing leaves {}", name(scenario, &groups[0], named).0)))
         }
         FaultKind::Partition { .. } => Some(("bridge", "the sides have no direct link".into())),
         _ => None,

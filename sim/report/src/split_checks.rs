@@ -23,6 +23,8 @@ const NEGLIGIBLE: f64 = 0.5;
 /// The answer to one check.
 pub(super) struct Reading {
     pub(super) holds: bool,
+    /// It holds in most cases, or for some of the pairs.
+    pub(super) holds_partly: bool,
     /// The figures behind it; may be empty.
     pub(super) details: String,
     /// Its worst figure, by which sides are compared.
@@ -89,6 +91,7 @@ impl Checks {
                 name: "nothing crossed",
                 all: isolation.map(|it| Reading {
                     holds: it.fail == 0,
+                    holds_partly: false,
                     details: String::new(),
                     worst: 0.0,
                 }),
@@ -124,7 +127,12 @@ pub(super) fn timed(times: &Statistic, cases: &str) -> Option<Reading> {
     let it = times.quantiles();
     let rest = if it.never == it.seeds { String::new() } else { times.lacks(cases) };
     let details = times.range(3, " s") + &rest;
-    (it.seeds > 0).then(|| Reading { holds: it.never == 0, details, worst: worst(times) })
+    (it.seeds > 0).then(|| Reading {
+        holds: it.never == 0,
+        holds_partly: 2 * it.never < it.seeds,
+        details,
+        worst: worst(times),
+    })
 }
 
 fn kept(all: &[&Progress]) -> Option<Reading> {
@@ -133,7 +141,12 @@ fn kept(all: &[&Progress]) -> Option<Reading> {
         0 => String::new(),
         _ => format!("{} against live ones", counted(dropped, "verdict")),
     };
-    all.first().map(|_| Reading { holds: dropped == 0, details, worst: dropped as f64 })
+    all.first().map(|_| Reading {
+        holds: dropped == 0,
+        holds_partly: false,
+        details,
+        worst: dropped as f64,
+    })
 }
 
 /// The time until all pairs had noticed, or else the share of those that had.
@@ -152,7 +165,12 @@ fn noticed(all: &[&Progress]) -> Option<Reading> {
             format!("all pairs did in {whole} of {} splits, and {range} % in the others", all.len())
         }
     };
-    Some(Reading { holds: false, details, worst: least })
+    Some(Reading {
+        holds: false,
+        holds_partly: most > 0.0 || missed.len() < all.len(),
+        details,
+        worst: least,
+    })
 }
 
 /// Whether the events that were sent while a link was cut reached all nodes to which they had a path.
@@ -171,7 +189,12 @@ fn delivered(events: &[CutEvent<'_>]) -> Option<Reading> {
         late => {
             let figures = all.range(3, " s") + &all.lacks("events");
             let details = format!("{late} of {} only after the repair; {figures}", events.len());
-            Some(Reading { holds: false, details, worst: worst(&all) })
+            Some(Reading {
+                holds: false,
+                holds_partly: 2 * (late + all.quantiles().never) < events.len(),
+                details,
+                worst: worst(&all),
+            })
         }
     }
 }

@@ -13,7 +13,7 @@ mod verdict;
 
 use uwasa_sim_base::{counted, real_time};
 use uwasa_sim_engine::results::outcome::{Note, Outcome, RouteFigures};
-use uwasa_sim_engine::results::{PoolSummary, Summary};
+use uwasa_sim_engine::results::{PoolSummary, Summary, mass_failures};
 use uwasa_sim_scenario::format_duration;
 
 use super::real;
@@ -23,6 +23,8 @@ pub use verdict::Verdict;
 
 /// Most events, departures and failures that are listed.
 const ROWS_SHOWN: usize = 12;
+/// Most notes about single seeds among the main rows.
+const NOTES_MAIN: usize = 2;
 
 /// Summary of a run over seeds. On a terminal, the table of expectations takes at most `width` columns.
 pub fn of_run(summary: &Summary<'_>, sets: &[String], width: usize) -> Vec<Row> {
@@ -32,7 +34,7 @@ pub fn of_run(summary: &Summary<'_>, sets: &[String], width: usize) -> Vec<Row> 
         rows.extend(summary.datacenters.iter().flat_map(|it| of_datacenter(it, sets, width)));
         rows.push(Row::main(Text::toned(Tone::Strong, "all datacenters")));
         rows.extend(invariants::gist(root));
-        rows.extend(notes(&root.outcome));
+        rows.extend(notes(root));
         rows.extend(route_lines(&summary.routes).into_iter().map(Row::main));
         rows.push(Row::detail(""));
         if let [only] = &root.results[..] {
@@ -59,7 +61,7 @@ pub fn of_run(summary: &Summary<'_>, sets: &[String], width: usize) -> Vec<Row> 
 
 /// Summary of one of several datacenters: its expectations, and what its clients saw.
 fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String], width: usize) -> Vec<Row> {
-    let PoolSummary { scenario, outcome, .. } = pool;
+    let scenario = pool.scenario;
     let nodes = counted(scenario.members().len(), "node");
     let heading = Text::toned(Tone::Strong, format!("datacenter {}, {nodes}", scenario.name));
     let mut rows = vec![Row::main(heading)];
@@ -67,7 +69,7 @@ fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String], width: usize) -> Vec<R
     rows.extend(clients::by_zone(pool));
     rows.extend(clients::cluster(pool));
     rows.extend(figures::of_datacenter(pool));
-    rows.extend(notes(outcome));
+    rows.extend(notes(pool));
     rows.push(Row::blank());
     rows
 }
@@ -132,7 +134,11 @@ fn head(summary: &Summary<'_>) -> Vec<Row> {
         Row::main(Text::toned(Tone::Strong, format!("{}: {}", outcome.scenario, outcome.title))),
         Row::main(format!("{setting}, config {hash}")).on_screen(setting),
         Row::detail(format!("  config {hash}")).screen_only(),
-        Row::blank(),
+        // The heading of the table of expectations leaves enough space.
+        Row::new(
+            summary.wan.is_some() || outcome.seeds.len() == 1 || outcome.expects.is_empty(),
+            "",
+        ),
     ]
 }
 
@@ -142,7 +148,7 @@ fn key_figures(pool: &PoolSummary<'_>) -> Vec<Row> {
     rows.extend(clients::cluster(pool));
     rows.extend(figures::of_pool(pool));
     rows.extend(pool.real.is_none().then(|| speed(&pool.outcome)));
-    rows.extend(notes(&pool.outcome));
+    rows.extend(notes(pool));
     rows
 }
 
@@ -152,15 +158,21 @@ fn speed(Outcome { timing, .. }: &Outcome) -> Row {
     Row::detail(labelled("speed", text))
 }
 
-fn notes(outcome: &Outcome) -> impl Iterator<Item = Row> {
-    outcome.notes.iter().take(ROWS_SHOWN).map(|Note { text, first_seed, seeds }| {
-        let all = outcome.seeds.len();
+fn notes(pool: &PoolSummary<'_>) -> Vec<Row> {
+    let (all, mut room) = (pool.results.len(), NOTES_MAIN);
+    let row = |Note { text, first_seed, seeds }: &Note| {
+        // The figures of bytes and of mass failures have rows of their own.
+        let is_detail = text.ends_with(mass_failures::MEANING)
+            || pool.scenario.bytes_note().is_some_and(|it| it == *text);
+        let is_main = *seeds == 0 || !is_detail && room > 0;
+        room -= usize::from(is_main && *seeds > 0);
         let long = format!("{text} (in {seeds} of {all} seeds; figures of seed {first_seed})");
         let text = if all == 1 || *seeds == 0 { text.clone() } else { long };
         // A note about the whole run limits what its figures say.
         let tone = if *seeds == 0 { Tone::Warning } else { Tone::Plain };
-        Row::main(Text::toned(tone, labelled("note", String::new())).and(Tone::Plain, text))
-    })
+        Row::new(is_main, Text::toned(tone, labelled("note", String::new())).and(Tone::Plain, text))
+    };
+    pool.outcome.notes.iter().take(ROWS_SHOWN).map(row).collect()
 }
 
 /// A line of the list of figures.

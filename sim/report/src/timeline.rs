@@ -268,7 +268,12 @@ pub(super) fn marked(scenario: &Datacenter) -> String {
     if words.is_empty() {
         return words;
     }
-    format!(" Vertical lines and grey areas mark the scenario's actions and faults.{words}")
+    let drawn = if scenario.is_drawn() {
+        " Each seed draws its own faults, and those of the seed that the report shows are marked."
+    } else {
+        ""
+    };
+    format!(" Vertical lines and grey areas mark the scenario's actions and faults.{drawn}{words}")
 }
 
 /// Bytes sent over the whole run.

@@ -9,10 +9,12 @@ use uwasa_sim_engine::results::metrics::impact::{LostLock, Outage, Reading};
 use uwasa_sim_engine::results::outcome::{
     LONGEST, RequestFigures, WriteFigures, ZoneFigures, host_in_zone, length,
 };
-use uwasa_sim_scenario::{Datacenter, Measure, Scale, named, short};
+use uwasa_sim_scenario::{Datacenter, Measure, Scale, named};
 
 use super::axis::Axis;
-use super::chart::{BLUE, Bar, Chart, Fill, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION};
+use super::chart::{
+    BLUE, Bar, Chart, Fill, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION, row_name,
+};
 use super::figures::Figure;
 use super::markup::{Page, escape};
 use super::servers::{RecordedSeed, omitted, time};
@@ -242,7 +244,7 @@ fn outage_lanes(seed: RecordedSeed<'_>) -> (Vec<Lane>, usize) {
     let lane = |((zone, measure), spans): ((u16, Measure), Vec<(u64, u64)>)| {
         let (kind, mut label) = style(measure);
         if impact.zones.len() > 1 {
-            label = format!("{}: {label}", short(impact.zone_name(zone), 12));
+            label = format!("{}: {label}", row_name(impact.zone_name(zone)));
         }
         let bar = |(from, until): (u64, u64)| {
             let texts = vec![length(until.saturating_sub(from))];
@@ -277,7 +279,7 @@ fn lock_lanes(seed: RecordedSeed<'_>) -> Vec<Lane> {
                         format!(" ({})", lanes.len() + 1)
                     };
                     lanes.push(Lane {
-                        label: format!("lock {}{number}", named(name)),
+                        label: format!("lock {}{number}", row_name(name)),
                         bars: vec![bar],
                     });
                 }

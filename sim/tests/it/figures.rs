@@ -17,12 +17,12 @@ const HALVES: &str = "partition = [0.5, 0.5]";
 const EVENTS: &str =
     "work = [{ at = '5s', event = 'e', payload = '{n}', every = '10s', count = 6 }]";
 
-/// What a terminal shows of ten nodes with `--verbose`.
+/// The summary of ten nodes.
 fn shown(seconds: u64, seeds: u64, rest: &str) -> String {
     let spec = Spec::of(&format!("title = 't'\nnodes = 10\nduration = '{seconds}s'\n{rest}"));
     let runs = (1..=seeds).map(|seed| run(&spec, seed, &Options::default())).collect();
     let summary = Summary::new(&spec, runs, &Timing::new(Duration::from_secs(1), 1, 1, 1));
-    Style::Verbose.text(terminal::of_run(&summary, &[], 100))
+    Style::Piped.text(terminal::of_run(&summary, &[], 100))
 }
 
 #[track_caller]
@@ -39,10 +39,10 @@ fn scenario(name: &str, rest: &str) -> PathBuf {
 }
 
 #[test]
-fn a_terminal_names_the_split_checks() {
+fn the_summary_names_the_split_checks() {
     let said = shown(150, 1, &format!("fault = [{{ at = '9s', for = '1m', {HALVES} }}]\n{EVENTS}"));
     has(&said, &["yes each side kept", "yes each side noticed", "yes each side delivered"]);
-    has(&said, &["yes nothing crossed", "yes the sides merged", "event e 6 sent, 0 lost"]);
+    has(&said, &["yes nothing crossed", "yes the sides merged", "every e 6 sent, 0 lost"]);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_split_that_heals_undetected_counts_as_the_worst() {
 fn equal_events_do_not_share_deliveries_across_a_cut() {
     let work = "work = [{ at = '30s', event = 'e', every = '1s', count = 20 }]";
     let said = shown(60, 1, &format!("fault = [{{ at = '1s', {HALVES} }}]\n{work}"));
-    has(&said, &["event e 20 sent, 0 lost; 20 still held back by a cut"]);
+    has(&said, &["every e 20 sent, 0 lost; 20 still held back by a cut"]);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn events_must_follow_the_paths_of_a_ring() {
 fn an_event_that_waits_for_the_repair_has_not_used_its_path() {
     let fault =
         format!("fault = [{{ at = '1s', for = '80s', {HALVES}, one_way = true }}]\n{EVENTS}");
-    has(&shown(200, 2, &fault), &["partial cut", "no its events", "only after the repair"]);
+    has(&shown(200, 2, &fault), &["partial cut no", "only after the repair"]);
 }
 
 #[test]

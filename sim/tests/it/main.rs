@@ -54,6 +54,7 @@ mod storms;
 mod swarm;
 mod swarm_servers;
 mod sweep;
+mod terminal;
 mod unkind;
 mod views;
 mod why;

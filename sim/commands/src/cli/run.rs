@@ -193,7 +193,7 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
     if !args.json && !args.quiet {
         let is_complete = all.snapshots.len() == scenarios.len() && exit != Exit::Failed;
         let verdict = all.verdict.line(is_complete, all.snapshot_differs);
-        console.rows([Row::blank(), Row::main(verdict)], args.verbose);
+        console.rows([Row::new(scenarios.len() > 1, ""), Row::main(verdict)], args.verbose);
     }
     if exit == Exit::Met && all.is_inconclusive { Exit::Inconclusive } else { exit }
 }

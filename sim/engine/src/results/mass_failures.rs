@@ -7,10 +7,13 @@ use uwasa_sim_base::{Nanos, NodeIndex, counted, seconds};
 
 use crate::fact::WorldView;
 
-#[derive(Default)]
-pub(crate) struct MassFailures {
-    nodes: BTreeSet<NodeIndex>,
-    first_at: Option<Nanos>,
+/// How the note about them ends. A summary that has a row for them leaves such notes to its details.
+pub const MEANING: &str = "cut off, or most members died.";
+
+#[derive(Clone, Debug, Default)]
+pub struct MassFailures {
+    pub nodes: BTreeSet<NodeIndex>,
+    pub first_at: Option<Nanos>,
 }
 
 impl MassFailures {
@@ -33,8 +36,6 @@ impl MassFailures {
             count => counted(count, "node"),
         };
         let at = seconds(self.first_at?);
-        Some(format!(
-            "{who} reported a mass failure, first at {at:.1} s: cut off, or most members died."
-        ))
+        Some(format!("{who} reported a mass failure, first at {at:.1} s: {MEANING}"))
     }
 }

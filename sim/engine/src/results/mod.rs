@@ -7,7 +7,7 @@ pub mod expect;
 pub mod failover;
 pub mod figure_bounds;
 pub mod history;
-pub(crate) mod mass_failures;
+pub mod mass_failures;
 pub(crate) mod member_lists;
 pub mod metric_table;
 pub mod metrics;

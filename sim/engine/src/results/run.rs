@@ -3,6 +3,7 @@
 use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
 
 use super::history::Document;
+use super::mass_failures::MassFailures;
 use super::metrics::{Aftermath, Membership, Route, SeedResult, Writes};
 use super::traffic::Traffic;
 use crate::check::oracle::Scalars;
@@ -29,6 +30,7 @@ pub struct PoolRun {
     pub(crate) scalars: Scalars,
     /// The restarts that this seed has drawn; `None`: they are those of the scenario.
     pub(crate) restarts: Option<Vec<(NodeIndex, Nanos)>>,
+    pub(crate) mass_failures: MassFailures,
     pub recovery: Aftermath,
     pub membership: Membership,
     /// `None` without servers.
@@ -48,6 +50,7 @@ impl From<SeedResult> for PoolRun {
             rare: None,
             scalars,
             restarts: None,
+            mass_failures: MassFailures::default(),
             recovery,
             membership,
             writes,

@@ -6,6 +6,7 @@ use uwasa_sim_base::{seconds, shell_word, sorted};
 use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Objective, Spec};
 
 use super::history::Document;
+use super::mass_failures::MassFailures;
 use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
 use super::metrics::impact::LostLock;
 use super::metrics::{Aftermath, Membership, SeedResult};
@@ -53,6 +54,10 @@ pub struct PoolSummary<'a> {
     pub writes: Option<WriteFigures>,
     /// For each seed, the most bytes that one server sent in each second; empty unless an expectation bounds that.
     pub server_peaks: Vec<Vec<u64>>,
+    /// For each seed, the nodes that have found by themselves that they may be cut off.
+    pub mass_failures: Vec<MassFailures>,
+    /// In the root pool, the warning that all seeds share their draws. It is among the notes too.
+    pub warning: Option<String>,
     /// The history of one seed.
     pub history: Option<Document>,
     /// `None`: the seeds were simulated.
@@ -79,9 +84,10 @@ impl<'a> Summary<'a> {
         }
         let routes = RouteFigures::all(&spec.datacenters, &routes);
         let mut summary = Self { spec, datacenters, wan, routes };
-        let warning =
-            spec.shared_draws_warning().map(|text| Note { text, first_seed: 0, seeds: 0 });
-        summary.root_mut().outcome.notes.splice(..0, warning);
+        let root = summary.root_mut();
+        root.warning = spec.shared_draws_warning();
+        let note = root.warning.clone().map(|text| Note { text, first_seed: 0, seeds: 0 });
+        root.outcome.notes.splice(..0, note);
         summary
     }
 
@@ -136,6 +142,8 @@ impl<'a> PoolSummary<'a> {
             .filter_map(|it| it.traffic.as_ref())
             .filter(|_| traffic::is_bounded(scenario));
         let server_peaks = Vec::from_iter(traffic.map(Traffic::peaks));
+        let mass_failures =
+            runs.iter_mut().map(|it| std::mem::take(&mut it.mass_failures)).collect();
         let drawn_restarts = runs.iter_mut().filter_map(|it| it.restarts.take()).collect();
         let (results, recoveries): (Vec<_>, Vec<_>) =
             runs.into_iter().map(|it| (it.result, it.recovery)).unzip();
@@ -155,6 +163,8 @@ impl<'a> PoolSummary<'a> {
             under_serf,
             serf_expects: Vec::new(),
             server_peaks,
+            mass_failures,
+            warning: None,
             outcome,
             excuses: excuses.shares(),
             undecided: excuses.undecided,
@@ -229,10 +239,16 @@ impl<'a> PoolSummary<'a> {
         it.fail == 0 && it.pass > 0 && !self.undecided.contains_key(it.name)
     }
 
-    /// The seed that a report shows in detail, and what it measured.
-    pub fn shown_membership(&self) -> Option<(u64, &Membership)> {
+    /// The position in `results` of the seed that a report shows in detail.
+    pub fn shown_index(&self) -> Option<usize> {
         let seed = self.history.as_ref().map(|it| it.seed).or_else(|| Some(self.shown()?.seed))?;
-        Some((seed, self.memberships.get(self.results.iter().position(|it| it.seed == seed)?)?))
+        self.results.iter().position(|it| it.seed == seed)
+    }
+
+    /// That seed, and what it measured.
+    pub fn shown_membership(&self) -> Option<(u64, &Membership)> {
+        let index = self.shown_index()?;
+        Some((self.results[index].seed, self.memberships.get(index)?))
     }
 
     /// The first seed that missed the first unmet expectation.

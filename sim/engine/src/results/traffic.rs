@@ -90,11 +90,7 @@ pub(super) fn add_figures(pool: &Datacenter, peaks: &[Vec<u64>], expects: &mut [
     let bounds = pool.servers().map_or(&[][..], |it| &it.traffic_bounds);
     let first = pool.expectations() - pool.figure_bounds.len() - bounds.len();
     for (bound, expect) in bounds.iter().zip(&mut expects[first..]) {
-        let peak = |seed: &Vec<u64>| {
-            let seconds =
-                seed.iter().zip(0_u64..).filter(|(_, second)| second * SECOND >= bound.after);
-            Some(seconds.map(|(bytes, _)| *bytes).max().unwrap_or(0) as f64)
-        };
+        let peak = |seed: &Vec<u64>| Some(bound.peak(seed) as f64);
         expect.figures = Some(Quantiles::of(peaks.iter().map(peak))).filter(|it| it.seeds > 0);
     }
 }

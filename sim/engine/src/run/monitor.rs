@@ -166,6 +166,7 @@ pub(super) fn conclude(
         rare,
         scalars,
         restarts: None,
+        mass_failures,
         recovery,
         membership,
         writes,

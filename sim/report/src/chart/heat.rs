@@ -134,11 +134,17 @@ impl Chart {
             span /= values.len();
             brush.text(&face.fit(name, size, room), (left, label), Align::Left, size, INK)?;
             let mut free = f64::NEG_INFINITY;
+            let values = super::labels::fitted(
+                face,
+                &Vec::from_iter(values.iter().map(String::as_str)),
+                size,
+                room,
+            );
             for (row, value) in (0..rows.len).step_by(span).zip(values.iter().cycle()) {
                 let middle = rows.top_of(row) + count(span) * rows.height / 2.0;
                 if middle >= free {
                     let at = (left, middle + 0.36 * size);
-                    brush.text(&face.fit(value, size, room), at, Align::Left, size, SOFT)?;
+                    brush.text(value, at, Align::Left, size, SOFT)?;
                     free = middle + size - 0.5;
                 }
             }

@@ -53,6 +53,11 @@ pub(crate) struct Lane {
     pub(crate) bars: Vec<Bar>,
 }
 
+/// A name from outside as part of the label of a row. The chart shortens it, because only it knows where the labels differ.
+pub(crate) fn row_name(name: &str) -> String {
+    uwasa_sim_scenario::short(name, 255)
+}
+
 /// Shares over time in one row, from 0 at its bottom to 1 at its top.
 #[derive(Clone, Debug)]
 pub(crate) struct Area {
@@ -98,10 +103,11 @@ impl Chart {
         if let Some(end) = self.lanes.narrow_end.filter(|_| width < super::NARROW) {
             x.end = end;
         }
-        let names = self.lanes.rows.iter().map(|row| brush.face.width(&row.label, TEXT));
         let most = if self.lanes.areas.is_empty() { NAMES } else { SENTENCES };
-        let names = names.fold(0.0, f64::max).min(most * width);
-        let left = EDGE + names + 14.0;
+        let labels = Vec::from_iter(self.lanes.rows.iter().map(|row| row.label.as_str()));
+        let labels = super::labels::fitted(brush.face, &labels, TEXT, most * width);
+        let left =
+            EDGE + labels.iter().map(|it| brush.face.width(it, TEXT)).fold(0.0, f64::max) + 14.0;
         let (flags, rows) = self.flag_rows(brush, left);
         let legend = self.legend_places(brush);
         let lines = legend.iter().map(|(_, line)| line + 1).max().unwrap_or(0);
@@ -122,10 +128,9 @@ impl Chart {
             brush.rectangle((from, layout.top), (until, layout.bottom), VERMILLION, 0.16)?;
         }
         let step = (layout.bottom - layout.top) / count(self.lanes.rows.len());
-        for (index, row) in self.lanes.rows.iter().enumerate() {
+        for (index, (row, name)) in self.lanes.rows.iter().zip(&labels).enumerate() {
             let middle = layout.top + (count(index) + 0.5) * step;
-            let name = brush.face.fit(&row.label, TEXT, names);
-            brush.text(&name, (left - 14.0, middle + 7.0), Align::Right, TEXT, INK)?;
+            brush.text(name, (left - 14.0, middle + 7.0), Align::Right, TEXT, INK)?;
             let seen = |bar: &&Bar| bar.from < layout.x.end;
             for (bar, next) in row.bars.iter().filter(seen).zip(1..) {
                 let next = row.bars.get(next).map_or(layout.x.end, |next| next.from);

@@ -47,7 +47,7 @@ pub(super) fn figure(summary: &Summary<'_>) -> Option<Figure> {
     let chart = Chart {
         x: Axis::to("time in seconds", seconds(root.scenario.duration)),
         y: Axis::to(&format!("what clients saw in seed {seed}"), 1.0),
-        flags: flags::of(root.scenario),
+        flags: flags::of(summary.spec.for_seed(*seed).root()),
         lanes: Lanes { rows, legend: vec![(OUTAGE, "outage")], ..Lanes::default() },
         ..Chart::default()
     };

@@ -30,6 +30,10 @@ pub(crate) fn list(page: &mut Page, pool: &PoolSummary<'_>, checks: &Checks) {
     item(page, &checks.delivered, no, "no event was sent during the split", None);
     item(page, &checks.isolated, no, "not checked", None);
     item(page, &checks.merged, no, "there was no repair", None);
+    if let Some(text) = crate::notice::in_words(pool) {
+        open(page, NO_CASE);
+        page.raw(format_args!("<b>Own notice</b>: {}</p></li>\n", escape(&text)));
+    }
     false_positives(page, pool, alarm);
     lost_events(page, pool, alarm);
     page.raw("</ul>\n");
@@ -41,7 +45,8 @@ fn open(page: &mut Page, (class, word): Tag) {
 
 fn item(page: &mut Page, check: &Check, otherwise: Tag, no_case: &str, remark: Option<String>) {
     let (tag, details) = match &check.all {
-        Some(it) => (if it.holds { YES } else { otherwise }, it.details.as_str()),
+        Some(it) if it.holds => (YES, it.details.as_str()),
+        Some(it) => (if it.holds_partly { PARTLY } else { otherwise }, it.details.as_str()),
         None => (NO_CASE, no_case),
     };
     open(page, tag);

@@ -4,7 +4,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::cut_events::{CutEvent, cut_events};
 use uwasa_sim_engine::results::metrics::{Progress, Side, Split};
-use uwasa_sim_scenario::Scenario;
+use uwasa_sim_scenario::{Scenario, named};
 
 use super::Reading;
 
@@ -34,7 +34,7 @@ impl Sides {
             let groups = Vec::from_iter(all.iter().take(1).flatten().map(hosts));
             let name = |index| SideName {
                 name: crate::split::side_name(scenario, &groups, index).0,
-                hosts: crate::split::name(scenario, &groups[index]).0,
+                hosts: crate::split::name(scenario, &groups[index], named).0,
             };
             (0..groups.len()).map(name).collect()
         } else if all.iter().all(is_uneven) {

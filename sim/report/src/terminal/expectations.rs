@@ -133,7 +133,8 @@ fn results(expect: &ExpectOutcome, pool: &PoolSummary<'_>, sets: &[String]) -> V
     let held =
         format!("in {} of {}{allowed}: {measured}", expect.held, counted(expect.seeds, "seed"));
     let mut rows = vec![if has_seeds {
-        Row::new(!expect.met, format!("{INDENT}{held}")).on_screen(format!("{INDENT}met {held}"))
+        Row::new(expect.held < expect.seeds, format!("{INDENT}{held}"))
+            .on_screen(format!("{INDENT}met {held}"))
     } else {
         Row::new(!expect.met, format!("{INDENT}{measured}"))
     }];

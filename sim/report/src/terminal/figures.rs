@@ -5,7 +5,7 @@ use uwasa_sim_base::{counted, grouped, reached, seconds};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{
     BYTE_RATE, FLAPS, LAST_FAULT, LATE_VERDICTS, Metric, OWN_SIDE, QUERY_ACKS, QUERY_RESPONSES,
-    RECOVERY, SPLIT_DELIVERED, SPLIT_NOTICED, UNDETECTED, UNMERGED, walk,
+    RECOVERY, SPLIT_DELIVERED, SPLIT_NOTICED, UNDETECTED, UNMERGED, is_repaired, walk,
 };
 use uwasa_sim_engine::results::outcome::{
     CoordinateFigures, DepartureFigures, EventFigures, Quantiles, figure,
@@ -15,7 +15,7 @@ use uwasa_sim_engine::results::statistic::{Sample, Statistic};
 use uwasa_sim_scenario::ExpectKind;
 
 use super::{ROWS_SHOWN, Row, labelled, splits};
-use crate::{events, queries};
+use crate::{events, notice, queries};
 
 /// Most names of events or of queries among the main rows.
 const NAMES_MAIN: usize = 3;
@@ -45,7 +45,14 @@ pub(super) fn of_pool(pool: &PoolSummary<'_>) -> Vec<Row> {
     rows.extend(all_departures(pool).into_iter().map(|it| it.main_if(is_topic)));
     rows.extend(event_names(pool));
     rows.extend(query_rows(pool));
-    rows.extend(recovery(pool).map(|it| Row::new(is_topic, it)));
+    rows.extend(
+        notice::in_words(pool)
+            .map(|it| Row::new(is_topic, labelled("own notice", it)).screen_only()),
+    );
+    // A cluster that stays split cannot converge.
+    let splits = crate::split_checks::splits(pool);
+    let stays_split = splits.iter().any(|it| it.has_sides && !is_repaired(it, pool.scenario));
+    rows.extend(recovery(pool).map(|it| Row::new(is_topic && !stays_split, it)));
     rows.extend(pool.members_seen().map(|words| Row::detail(labelled("members seen", words))));
     let has_bound = expects(pool, &|it| matches!(it, ExpectKind::Coordinates { .. }));
     rows.extend(outcome.coordinates.as_ref().map(|it| Row::new(has_bound, coordinates(it))));
@@ -55,7 +62,8 @@ pub(super) fn of_pool(pool: &PoolSummary<'_>) -> Vec<Row> {
     rows.push(Row::new(is_main, labelled("false positives", found.unwrap_or_else(|| "0".into()))));
     rows.extend(late_verdicts(pool).map(|it| Row::new(is_topic, it)));
     rows.extend(
-        metric_row(pool, BYTE_RATE, "bytes per node", " sent").map(|it| it.main_if(is_topic)),
+        metric_row(pool, BYTE_RATE, "bytes per node", " sent")
+            .map(|it| it.main_if(is_topic && splits.is_empty())),
     );
     rows.extend(other_metrics(pool));
     let steps = labelled("engine events", grouped(outcome.engine_events));
@@ -68,6 +76,9 @@ pub(super) fn of_datacenter(pool: &PoolSummary<'_>) -> Vec<Row> {
     let mut rows = [event_names(pool), query_rows(pool)].concat();
     rows.extend(splits::rows(pool).into_iter().map(|it| it.main_if(is_about_gossip(pool))));
     rows.extend(late_verdicts(pool).map(Row::detail));
+    rows.extend(
+        notice::in_words(pool).map(|it| Row::detail(labelled("own notice", it)).screen_only()),
+    );
     rows.extend(other_metrics(pool));
     rows
 }
@@ -84,8 +95,8 @@ fn event_names(pool: &PoolSummary<'_>) -> Vec<Row> {
             pool,
             &|kind| matches!(kind, ExpectKind::EventCoverage { event, .. } if event == it.name),
         );
-        let [piped, shown] =
-            ["every", "event"].map(|word| labelled(&format!("{word} {}", it.name), it.in_words()));
+        let piped = labelled(&format!("every {}", it.name), it.in_words());
+        let shown = labelled(&format!("event {}", it.name), it.in_brief());
         Row::new(it.lost() > 0 || index < NAMES_MAIN && !is_expected, piped).on_screen(shown)
     };
     let more = (!rest.is_empty()).then(|| Row::new(lost > 0, labelled("", more)));

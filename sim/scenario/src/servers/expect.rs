@@ -24,6 +24,14 @@ pub struct TrafficBound {
     pub after: Nanos,
 }
 
+impl TrafficBound {
+    /// The largest of these bytes per second, from the time on at which the bound applies.
+    pub fn peak(&self, bytes_by_second: &[u64]) -> u64 {
+        let first = usize::try_from(self.after.div_ceil(1_000_000_000)).unwrap_or(usize::MAX);
+        bytes_by_second.iter().skip(first).copied().max().unwrap_or(0)
+    }
+}
+
 /// Reads one block. `complete`: all clients could be read, so a missing one is really missing.
 pub(super) fn read(
     block: &Field<'_>,

@@ -105,6 +105,35 @@ fn bootstrap_is_no_outage_unless_a_fault_prolongs_it_or_it_never_ends() {
 }
 
 #[test]
+fn a_write_that_is_under_way_at_the_end_is_no_endless_outage() {
+    let ends_with = |last: &[((u64, u64), CallResult)]| {
+        let calls = [((5, 5), CallResult::Ok)].into_iter().chain(last.iter().cloned());
+        let story = calls.map(|(times, result)| write(1, times, result)).collect();
+        read(&impact(story), Measure::WritesUnavailable, "a")
+    };
+    let pending = |since| ((since, 100), CallResult::Interrupted);
+    assert_eq!(ends_with(&[pending(96)]), (4, false));
+    assert_eq!(ends_with(&[((40, 60), CallResult::Ok), pending(75)]), (25, false), "a slow line");
+    assert_eq!(ends_with(&[pending(60)]), (40, true), "no write has taken nearly so long");
+    assert_eq!(ends_with(&[((94, 96), CallResult::Timeout), pending(96)]), (6, true));
+}
+
+#[test]
+fn a_figure_without_a_result_has_no_sample() {
+    let refused = || CallResult::Error("No cluster leader".into());
+    let found =
+        impact(vec![write(1, (1, 1), refused()), dns(2, None), write(1, (3, 3), refused())]);
+    let sample = |measure, zone| found.reading(measure, Some(zone), None).sample(measure);
+    assert_eq!(sample(Measure::RequestsFailed, "a"), Some(1.0), "the startup never ended");
+    for measure in [Measure::WriteLatency, Measure::DnsDead, Measure::LocksLost] {
+        assert_eq!(sample(measure, "a"), None, "{measure:?}");
+    }
+    for measure in [Measure::WritesUnavailable, Measure::ClientsAffected, Measure::RequestsFailed] {
+        assert_eq!(sample(measure, "b"), None, "{measure:?}: the clients in b sent nothing");
+    }
+}
+
+#[test]
 fn a_client_does_not_wait_while_its_own_host_is_paused() {
     let found = impact(vec![
         write(1, (5, 5), CallResult::Ok),

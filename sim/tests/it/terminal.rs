@@ -1,0 +1,252 @@
+//! What `sim run` shows on a terminal, in a pipe and on the first screen of its page.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use crate::program::{folder, sim, text};
+
+const EVENT: &str = "nodes = 10\nduration = '5s'\nseeds = 3\ncompare_with_serf = true
+    work = [{ at = '1s', event = 'deploy' }]
+    expect = [{ event_coverage = { event = 'deploy', within = '50ms' } }]";
+const WRITER: &str =
+    "nodes = 4\nservers = 3\nduration = '12s'\nwork = [{ at = '0s', put = 'k', every = '500ms' }]";
+const PAUSES: &str = "nodes = 4\nduration = '30s'\nseeds = 3
+    fault = [{ at = '1s', for = '20s', crash = '*', cycle = { on = { low = '1s', high = '9s' }, off = '3s', pick = 1 } }]";
+
+fn scenario(name: &str, rest: &str) -> PathBuf {
+    let dir = folder(&format!("terminal-{name}"));
+    fs::write(dir.join("s.toml"), format!("title = 't'\n{rest}")).expect("a file");
+    dir
+}
+
+fn piped(dir: &Path, flags: &[&str]) -> String {
+    let output = sim(dir, &[&["run", "s.toml", "--jobs", "1"], flags].concat());
+    assert!(output.status.code() < Some(2), "{}", text(&output.stderr));
+    text(&output.stdout)
+}
+
+fn file(dir: &Path, name: &str) -> String {
+    fs::read_to_string(dir.join("reports/s").join(name)).expect("a file of the report")
+}
+
+fn summary(dir: &Path) -> Value {
+    serde_json::from_str(&file(dir, "summary.json")).expect("JSON")
+}
+
+/// The first screen of the page.
+fn header(dir: &Path) -> String {
+    let page = file(dir, "report.html");
+    let (_, rest) = page.split_once("<header>").expect("a header");
+    rest.split_once("</header>").expect("its end").0.to_owned()
+}
+
+#[track_caller]
+fn has_in_order(said: &str, parts: &[&str]) {
+    let words = Vec::from_iter(said.split_whitespace()).join(" ");
+    let mut rest = words.as_str();
+    for part in parts {
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("{part}:\n{said}")).1;
+    }
+}
+
+/// The output on a terminal of 100 columns.
+#[cfg(unix)]
+fn on_terminal(dir: &Path, flags: &[&str], no_color: &str) -> String {
+    use std::io::Read as _;
+
+    let size = nix::pty::Winsize { ws_row: 24, ws_col: 100, ws_xpixel: 0, ws_ypixel: 0 };
+    let pty = nix::pty::openpty(&size, None).expect("a terminal");
+    let mut command = crate::program::command(dir, &[&["run", "--jobs", "1"], flags].concat());
+    command.env("NO_COLOR", no_color).env("TERM", "xterm").stdout(pty.slave);
+    let mut child = command.spawn().expect("sim starts");
+    drop(command);
+    // Another test's child may inherit the terminal and keep it open, so the last line marks the end.
+    let (mut screen, mut shown, mut buffer) = (fs::File::from(pty.master), Vec::new(), [0; 4_096]);
+    while let Ok(count @ 1..) = screen.read(&mut buffer) {
+        shown.extend(&buffer[..count]);
+        if shown.ends_with(b")\r\n") && text(&shown).contains("verdict: ") {
+            break;
+        }
+    }
+    child.wait().expect("sim ends");
+    text(&shown).replace('\r', "")
+}
+
+#[test]
+#[cfg(unix)]
+fn a_terminal_shows_the_answer_in_colour_unless_the_user_declines() {
+    let dir = scenario("colour", EVENT);
+    let brief = on_terminal(&dir, &["s.toml"], "1");
+    has_in_order(
+        &brief,
+        &["Uwasa's Serf's", "PASS event", "3/3 0/3", "Serf's rules: met in 0 of 3 seeds"],
+    );
+    has_in_order(&brief, &["invariants held", "false positives 0", "report.html", "verdict: PASS"]);
+    let verbose = on_terminal(&dir, &["s.toml", "--no-report", "--verbose"], "1");
+    for detail in ["config ", "engine events", "not exercised", "met in 3 of 3 seeds"] {
+        assert!(verbose.contains(detail) && !brief.contains(detail), "{detail}:\n{verbose}{brief}");
+    }
+    assert!(!brief.contains('\x1b'));
+    assert!(on_terminal(&dir, &["s.toml", "--no-report"], "").contains("\x1b[0;1;32mPASS\x1b[0m"));
+}
+
+#[test]
+#[cfg(unix)]
+fn the_first_command_and_the_zone_outage_fit_one_screen() {
+    let dir = folder("terminal-fit");
+    let zones = [
+        "zone-outage",
+        "--set",
+        "nodes=15",
+        "--set",
+        "work[2].from=host4",
+        "--set",
+        "work[3].from=host9",
+    ];
+    for flags in [&["52-nodes"][..], &[&zones[..], &["--set", "duration=110s"]].concat()] {
+        let shown = on_terminal(&dir, &[flags, &["--seeds", "2", "--history", "0"]].concat(), "1");
+        // The prompt takes the last row.
+        assert!(shown.lines().count() < 24, "{shown}");
+        assert!(shown.lines().all(|it| it.chars().count() <= 100), "{shown}");
+    }
+}
+
+#[test]
+fn the_result_under_the_rules_of_serf_is_in_every_output() {
+    let dir = scenario("serf", EVENT);
+    let said = piped(&dir, &[]);
+    has_in_order(
+        &said,
+        &["in 3 of 3 seeds: median", "Serf's rules: missed; 0 of 3 seeds meet it; median"],
+    );
+    has_in_order(
+        &said,
+        &["false positives", "speed", "invariants held; not exercised", "verdict: PASS"],
+    );
+    assert!(!said.contains('\x1b'));
+    has_in_order(
+        &file(&dir, "report.html"),
+        &["0 of 1 met", "met in 3 of 3 seeds", "met in 0 of 3 seeds"],
+    );
+    assert_eq!(summary(&dir)["expectations"][0]["under_serf"]["held"], 0);
+    let json: Value = serde_json::from_str(&piped(&dir, &["--json"])).expect("JSON");
+    assert_eq!(json["runs"][0]["expects"][0]["under_serf"]["met"], false);
+}
+
+#[test]
+fn seeds_that_share_their_draws_get_a_warning_and_the_key_ends_it() {
+    let dir = scenario("draws", PAUSES);
+    let last_faults =
+        |dir| Vec::from_iter((0..3).map(|seed| summary(dir)["runs"][seed]["departures"].clone()));
+    has_in_order(&piped(&dir, &[]), &["same random phases", "draw_per_seed = true"]);
+    has_in_order(&header(&dir), &["Warning", "draw_per_seed"]);
+    let shared = last_faults(&dir);
+    let key = ["--set", "draw_per_seed=true"];
+    assert!(!piped(&dir, &key).contains("same random phases"));
+    let own = last_faults(&dir);
+    assert_eq!(shared[0][1]["at_s"], shared[1][1]["at_s"]);
+    assert_ne!(own[0][1]["at_s"], own[1][1]["at_s"]);
+    let hash = summary(&dir)["runs"][2]["trace_hash"].as_str().expect("a hash").to_owned();
+    let replayed = sim(&dir, &[&["replay", "s.toml", "--seed", "3"][..], &key].concat());
+    has_in_order(&text(&replayed.stdout), &[&hash]);
+}
+
+#[test]
+fn a_capsule_has_the_faults_that_its_seed_has_drawn() {
+    let dir = scenario(
+        "capsule",
+        &format!("draw_per_seed = true\nconfig.mutant = 'dead_without_suspicion'\n{PAUSES}"),
+    );
+    let json: Value =
+        serde_json::from_str(&piped(&dir, &["--json", "--seeds", "2..2"])).expect("JSON");
+    let run = &json["runs"][0];
+    let capsule = fs::read_to_string(dir.join(run["capsules"][0].as_str().expect("a capsule")));
+    has_in_order(&capsule.expect("its file"), &[run["trace_hashes"][0].as_str().expect("a hash")]);
+}
+
+#[test]
+fn the_released_simulation_draws_the_faults_of_its_seed() {
+    use uwasa_sim::run::{Options, Simulation, run};
+    let spec =
+        uwasa_sim_scenario::Spec::of(&format!("title = 't'\ndraw_per_seed = true\n{PAUSES}"));
+    let mut stepwise = Simulation::new(&spec, 2, &Options::unchecked());
+    stepwise.run_until(spec.root().duration);
+    let whole = run(&spec, 2, &Options::unchecked());
+    assert_eq!(stepwise.totals().datagrams_sent, whole.root().result.totals.datagrams_sent);
+}
+
+#[test]
+fn a_running_host_can_be_restarted() {
+    let dir = scenario(
+        "restart",
+        "nodes = 4\nduration = '20s'\nfault = [{ at = '5s', restart = 'host2', snapshot = 'kept' }]",
+    );
+    has_in_order(
+        &piped(&dir, &["--no-report"]),
+        &["after the last fault (at 5.0 s)", "verdict: PASS"],
+    );
+}
+
+#[test]
+fn a_dead_cluster_has_no_latency_and_meets_no_bound() {
+    let rest = "nodes = 4\nservers = 3\nduration = '25s'\nnetwork.latency = '2s'\nservice = [{ name = 'web', on = 'host4' }]
+        work = [{ at = '1s', put = 'k', timeout = '2s' }, { at = '1s', dns = 'web' }, { at = '1s', lock = 'l' }]
+        expect = [{ write_latency = { at_most = '9s' } }, { requests_failed = { at_most = 0.5 } },
+            { dns_dead = { at_most = '1s' } }, { locks_lost = { at_most = 0 } }]";
+    let dir = scenario("dead", rest);
+    has_in_order(
+        &piped(&dir, &[]),
+        &["no lock was ever acquired", "no data", "4 of 4 expectations missed"],
+    );
+    let zone = &summary(&dir)["runs"][0]["zones"][0];
+    assert_eq!(zone["requests_failed"], 1.0);
+    for key in ["write_latency_s", "dns_latency_s", "dns_dead_s", "locks_lost"] {
+        assert_eq!(zone.get(key), Some(&Value::Null), "{key}");
+    }
+    sim(&dir, &["sweep", "s.toml", "--grid", "nodes=4", "--out", "out"]);
+    let table = fs::read_to_string(dir.join("out/table.csv")).expect("a table");
+    let row = table.lines().find(|it| it.contains("write_latency")).expect("a row");
+    assert!(!row.contains("0.0"), "{row}");
+}
+
+#[test]
+fn a_page_opens_on_the_missed_figure_or_else_on_the_latency_of_a_healthy_cluster() {
+    let dir = scenario("page", WRITER);
+    piped(&dir, &[]);
+    has_in_order(&header(&dir), &["<table>", "picture-servers-latency\" checked"]);
+    for (expect, parts) in [
+        (
+            "server_traffic = { at_most = '100B/s' }",
+            ["picture-servers-traffic\" checked", "limit: 100 B/s"],
+        ),
+        (
+            "write_latency = { at_most = '1ms' }",
+            ["picture-servers-latency\" checked", "limit: 1 ms"],
+        ),
+        (
+            "figure = { name = 'datagrams', at_most = 5 }",
+            ["<h2>The missed figure by seed", "limit: 5"],
+        ),
+    ] {
+        piped(
+            &dir,
+            &["--seeds", "2", "--history", "0", "--set", &format!("expect=[{{ {expect} }}]")],
+        );
+        has_in_order(&header(&dir), &["Expected: ", "Met in 0 of 2 seeds", parts[0], parts[1]]);
+    }
+}
+
+#[test]
+fn the_sides_of_a_split_have_short_names_and_no_check_is_red_in_a_run_that_passes() {
+    let rest = "nodes = 10\nduration = '20s'\nfault = [{ at = '1s', until = '19999ms', partition = 'host4..host6' }]";
+    let dir = scenario("sides", rest);
+    has_in_order(&piped(&dir, &[]), &["no the sides merged"]);
+    let header = header(&dir);
+    has_in_order(
+        &header,
+        &["tag none\">no<", "not an expectation", "the 3 see the 7", "“the 3” are host4–host6"],
+    );
+    assert!(!header.contains("tag miss"));
+}
