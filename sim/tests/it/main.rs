@@ -55,6 +55,7 @@ mod study_reports;
 mod swarm;
 mod swarm_servers;
 mod sweep;
+mod terminal;
 mod tune;
 mod unkind;
 mod views;

@@ -133,3 +133,37 @@ fn a_cluster_that_answers_nothing_is_the_worst_of_a_sweep_and_of_a_comparison() 
         assert!(!["faster", "shorter", "less"].iter().any(|it| line.contains(it)), "{line}");
     }
 }
+
+#[cfg(unix)]
+#[test]
+fn a_terminal_gets_one_screen_in_colour_and_the_tables_only_on_request() {
+    let dir = with("terminal", CRASH);
+    let shown = |command: &str, no_color| {
+        let args = Vec::from_iter(command.split(' '));
+        let last = if command.contains("--verbose") { "results in " } else { "report: " };
+        crate::program::on_terminal(&dir, &args, no_color, last)
+    };
+    let sweep = shown(SWEEP, "1");
+    has_in_order(&sweep, &[ANSWER, "4    PASS", "16    MISS", "0/3", "[1] 100 % of the others"]);
+    let compare = shown("compare s.toml --set-b config.suspicion_mult=16", "1");
+    has_in_order(&compare, &["with A, but not with B", "PASS 3/3", "MISS 0/3", "s slower"]);
+    for screen in [sweep, compare] {
+        assert!(screen.lines().count() < 24, "{screen}");
+        assert!(!["\x1b", "| runs |", "equal in"].iter().any(|it| screen.contains(it)), "{screen}");
+    }
+    has_in_order(
+        &shown(&format!("{SWEEP} --verbose"), ""),
+        &["\x1b[0;1;31mThe expect", "| runs |"],
+    );
+}
+
+#[test]
+fn seeds_that_share_their_random_faults_are_warned_of() {
+    let dir = with("shared", CRASH);
+    let cycle = "--set fault[0]={at='2s',for='20s',pause='*',cycle={on='1s',off='3s',pick=1}}";
+    let flags = format!("s.toml {cycle} --set expect=[] --out out");
+    for command in [format!("compare {flags} --set-b nodes=6"), format!("sweep {flags}")] {
+        has_in_order(&said(&dir, &command), &["warning:", "draw_per_seed"]);
+        has_in_order(&read(&dir, "out/report.html"), &["draw_per_seed"]);
+    }
+}

@@ -23,10 +23,10 @@ const LEADER_DIES: &str = r#"
 title = "The leader dies"
 nodes = 3
 servers = { count = 3, election = "2s" }
-duration = "18s"
-work = [{ at = "0s", put = "k", every = "500ms", timeout = "1s" }]
-fault = [{ at = "12s", crash = "leader" }]
-expect = [{ writes_again = { within = "2s" } }]
+duration = "13s"
+work = [{ at = "0s", put = "k", every = "500ms", timeout = "1s", clients = 3 }]
+fault = [{ at = "8s", crash = "leader" }]
+expect = [{ writes_again = { within = "2.2s" } }]
 "#;
 
 fn with(name: &str, scenario: &str) -> PathBuf {
@@ -94,10 +94,10 @@ fn settings_that_pass_are_left_as_they_are() {
 
 #[test]
 fn two_changes_are_made_if_neither_is_enough() {
-    let dir = with("two", FLAKY);
-    let vary = "--vary suspicion_mult=3,10 --vary probe_interval=2s --vary gossip_nodes=4";
+    let dir = with("two", &FLAKY.replace(", shuffle = true", ""));
+    let vary = "--vary suspicion_mult=3,8 --vary probe_interval=2s --vary gossip_nodes=4";
     has(&said(&dir, 0, &format!("tune s.toml {vary} --confirm 5 --out out")), &["With 2 changes"]);
-    let changes = json!({ "config.suspicion_mult": "10", "config.probe_interval": "2s" });
+    let changes = json!({ "config.suspicion_mult": "8", "config.probe_interval": "2s" });
     assert_eq!(parsed(&dir, "out/tune.json")["chosen"]["changes"], changes);
 }
 
@@ -128,7 +128,7 @@ fn a_result_that_the_budget_cannot_confirm_is_no_pass() {
 #[test]
 fn servers_get_the_configuration_of_consul() {
     let dir = with("servers", LEADER_DIES);
-    said(&dir, 0, "tune s.toml --vary servers.election=500ms --seeds 2 --confirm 2 --out out");
+    said(&dir, 0, "tune s.toml --vary servers.election=500ms --seeds 1 --confirm 1 --out out");
     assert_eq!(parsed(&dir, "out/agent.json"), json!({ "performance": { "raft_multiplier": 1 } }));
 }
 

@@ -318,3 +318,24 @@ fn the_first_screen_of_a_search_has_its_answers_and_the_configuration() {
     let file = std::fs::read_to_string(out.join("agent.json")).expect("a configuration");
     assert_eq!(browser.eval("document.querySelector('header pre').innerText"), json!(file.trim()));
 }
+
+#[test]
+fn the_first_screen_of_a_study_has_its_answer_and_a_chart() {
+    let Some(mut browser) = Page::start() else { return };
+    let dir = crate::program::folder("page-studies");
+    for command in [
+        "sweep 2-nodes --seeds 2 --grid config.suspicion_mult=4,8,16 --grid network.loss=0,0.1",
+        "compare 2-nodes --seeds 2 --set-b config.suspicion_mult=16",
+        "tune 2-nodes --seeds 1 --confirm 1 --vary gossip_nodes",
+    ] {
+        let words = Vec::from_iter(command.split(' '));
+        crate::program::sim(&dir, &[&words[..], &["--out", words[0]]].concat());
+        browser.open(&dir.join(words[0]).join("report.html"));
+        browser.resize((1366, 768), false);
+        let bottom =
+            browser.eval("document.querySelector('figure svg').getBoundingClientRect().bottom");
+        assert!(bottom.as_f64().expect("a number") <= 768.0, "{command}: {bottom}");
+        browser.resize((390, 844), true);
+        assert_eq!(browser.eval("document.documentElement.scrollWidth"), json!(390), "{command}");
+    }
+}
