@@ -94,10 +94,12 @@ fn settings_that_pass_are_left_as_they_are() {
 
 #[test]
 fn two_changes_are_made_if_neither_is_enough() {
-    let dir = with("two", &FLAKY.replace(", shuffle = true", ""));
-    let vary = "--vary suspicion_mult=3,8 --vary probe_interval=2s --vary gossip_nodes=4";
-    has(&said(&dir, 0, &format!("tune s.toml {vary} --confirm 5 --out out")), &["With 2 changes"]);
-    let changes = json!({ "config.suspicion_mult": "8", "config.probe_interval": "2s" });
+    let dir = with("two", FLAKY);
+    // One cut of 20 s outlasts a suspicion of 15 s or of 8 s, but not one of 30 s.
+    let cut = "--set fault[0]={at='2s',for='20s',partition='host1'} --seeds 4";
+    let vary = "--vary suspicion_mult=3,15 --vary probe_interval=2s --vary gossip_nodes=4";
+    has(&said(&dir, 0, &format!("tune s.toml {cut} {vary} --confirm 5 --out out")), &["With 2 changes"]);
+    let changes = json!({ "config.suspicion_mult": "15", "config.probe_interval": "2s" });
     assert_eq!(parsed(&dir, "out/tune.json")["chosen"]["changes"], changes);
 }
 

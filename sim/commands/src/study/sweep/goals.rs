@@ -83,6 +83,9 @@ impl Goal {
     /// `met in 3 of 10 seeds; median 3.2 s, worst 5 s`.
     pub(crate) fn measured(&self) -> String {
         match self.median_and_worst() {
+            Some([_, none]) if self.samples.iter().all(Option::is_none) => {
+                format!("{}; {none}", self.tally())
+            }
             Some([median, worst]) if median == worst => format!("{}; worst {worst}", self.tally()),
             Some([median, worst]) => format!("{}; median {median}, worst {worst}", self.tally()),
             None => self.tally(),
