@@ -72,8 +72,7 @@ function actions(frame) {
   return {
     crash: isRunning && (() => add("fault", { crash: [name] })),
     freeze: isRunning && (() => (power === POWER.paused ? end(["pause"]) : add("fault", { pause: [name] }))),
-    // Only a rolling restart kills a running process first.
-    restart: !isWan && (() => add("fault", { restart: [name], ...(isRunning && { every: "1s" }) })),
+    restart: !isWan && (() => add("fault", { restart: [name] })),
     isolate: names.length > 1 && (() => partition(node => node === state.selected)),
     explain,
     event: !isWan && frame.running > 0 && (() => add("work", { event, ...(isRunning && power !== POWER.paused && { from: name }) })),

@@ -104,10 +104,10 @@ pub(super) fn screen(
         overview(page);
     }
     tabs(page, pictures);
-    page.raw("</header>\n");
     if missed.is_some() {
         overview(page);
     }
+    page.raw("</header>\n");
     if let Some(checks) = checks.as_ref().filter(|_| writes.is_some()) {
         split_checks::page::list(page, pool, checks);
     }

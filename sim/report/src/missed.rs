@@ -76,6 +76,8 @@ impl<'a> Missed<'a> {
     fn over_time(&self, figures: &mut [Figure]) -> Option<String> {
         let of_event;
         let stems: &[&str] = match self.subject {
+            // The charts of events and queries count all live nodes.
+            Subject::Gossip(_) if self.pool.scenario.of_reachable.contains(&self.index) => &[],
             Subject::Gossip(it) => {
                 if let ExpectKind::EventCoverage { event, .. } = &it.kind {
                     of_event =
@@ -157,7 +159,8 @@ impl<'a> Missed<'a> {
             ..Chart::default()
         };
         let caption = format!(
-            "One run, seed {seed}. The line is the most that any server sent in one second: gossip, Raft and RPC.{}",
+            "One run, seed {seed}. The line is the most that any server sent in one second: gossip, Raft and RPC. It is cut off \
+             at the top where the limit does not yet apply.{}",
             timeline::marked(scenario)
         );
         Some(Figure { stem: TRAFFIC.into(), title: title.into(), caption, chart: Some(chart) })

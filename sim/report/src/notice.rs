@@ -8,6 +8,11 @@ use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::statistic::{Sample, Statistic};
 use uwasa_sim_scenario::named;
 
+/// Whether it happened in every seed, and so belongs to the answer.
+pub(super) fn is_usual(pool: &PoolSummary<'_>) -> bool {
+    pool.mass_failures.iter().all(|it| it.first_at.is_some())
+}
+
 /// Who has reported a mass failure, and how soon. `None`: nobody has in any seed.
 pub(super) fn in_words(pool: &PoolSummary<'_>) -> Option<String> {
     let nodes: BTreeSet<_> = pool.mass_failures.iter().flat_map(|it| &it.nodes).collect_tree();
@@ -22,8 +27,10 @@ pub(super) fn in_words(pool: &PoolSummary<'_>) -> Option<String> {
     let median = |times: &mut dyn Iterator<Item = u64>| {
         Statistic::of(&mut times.map(|it| Sample::Is(seconds(it)))).median(1, " s", "")
     };
-    let mut text =
-        format!("{who} reported a mass failure at {}", median(&mut reports.iter().map(|it| it.0)));
+    let mut text = format!(
+        "{who} knew that it may be cut off at {}",
+        median(&mut reports.iter().map(|it| it.0))
+    );
     if reports.iter().all(|it| it.1.is_some()) {
         let delays = &mut reports.iter().map(|(at, cut)| at - cut.unwrap_or(0));
         text += &format!(", {} after the cut", median(delays));
@@ -35,5 +42,5 @@ pub(super) fn in_words(pool: &PoolSummary<'_>) -> Option<String> {
         }
         _ => text += " (median)",
     }
-    Some(text + ", so it knew that it may be cut off")
+    Some(text + ": most members failed at once")
 }

@@ -94,7 +94,7 @@ fn sides_are_shown_apart_only_where_they_differ() {
         &it.said,
         &["yes each side kept its members no each", "no host1–host2:", "yes host3–host30:"],
     );
-    has(&it.first_screen, &["host1–host2: ", "host3–host30: ", "there was no repair"]);
+    has(&it.first_screen, &["the 2: ", "the 28: ", "there was no repair"]);
     let noticed = it.summary["runs"][0]["split_noticed"].as_f64().expect("a share");
     assert!((50.0..100.0).contains(&noticed), "{noticed}");
 }

@@ -7,6 +7,7 @@ use uwasa_sim_engine::results::metric_table::LATE_VERDICTS;
 use super::{Check, Checks, Reading, SideName};
 use crate::events::sendings;
 use crate::markup::{Page, escape};
+use crate::notice;
 
 pub(crate) const STYLE: &str = include_str!("../../assets/checks.css");
 
@@ -30,7 +31,7 @@ pub(crate) fn list(page: &mut Page, pool: &PoolSummary<'_>, checks: &Checks) {
     item(page, &checks.delivered, no, "no event was sent during the split", None);
     item(page, &checks.isolated, no, "not checked", None);
     item(page, &checks.merged, no, "there was no repair", None);
-    if let Some(text) = crate::notice::in_words(pool) {
+    if let Some(text) = notice::in_words(pool).filter(|_| notice::is_usual(pool)) {
         open(page, NO_CASE);
         page.raw(format_args!("<b>Own notice</b>: {}</p></li>\n", escape(&text)));
     }

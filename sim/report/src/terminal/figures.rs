@@ -45,10 +45,9 @@ pub(super) fn of_pool(pool: &PoolSummary<'_>) -> Vec<Row> {
     rows.extend(all_departures(pool).into_iter().map(|it| it.main_if(is_topic)));
     rows.extend(event_names(pool));
     rows.extend(query_rows(pool));
-    rows.extend(
-        notice::in_words(pool)
-            .map(|it| Row::new(is_topic, labelled("own notice", it)).screen_only()),
-    );
+    rows.extend(notice::in_words(pool).map(|it| {
+        Row::new(is_topic && notice::is_usual(pool), labelled("own notice", it)).screen_only()
+    }));
     // A cluster that stays split cannot converge.
     let splits = crate::split_checks::splits(pool);
     let stays_split = splits.iter().any(|it| it.has_sides && !is_repaired(it, pool.scenario));

@@ -33,6 +33,7 @@ fn tour(server: &Server, name: &str) {
     let downloads = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     page.visit(&format!("http://{}/", server.address));
     time_moves_both_ways(page);
+    the_sliders_are_visible_on_a_laptop(page);
     inputs_redraw_the_plot(page);
     for actions in [nodes_fail_and_partitions_heal, servers_show_their_roles, datacenters_split] {
         actions(page);
@@ -50,6 +51,20 @@ fn tour(server: &Server, name: &str) {
     stop_halts_the_engine(page);
     errors_have_lines_and_names_stay_text(page);
     it_is_accessible_at_both_widths(page);
+}
+
+fn the_sliders_are_visible_on_a_laptop(page: &mut Page) {
+    // A browser's own bars take about 110 of 768 pixels.
+    for width in [1366, 1100] {
+        let size = json!({"width": width, "height": 658, "deviceScaleFactor": 1, "mobile": false});
+        page.0.call("Emulation.setDeviceMetricsOverride", &size);
+        assert_eq!(
+            page.0.eval("$('inputs').getBoundingClientRect().bottom <= innerHeight"),
+            true,
+            "{width}"
+        );
+    }
+    page.0.call("Emulation.clearDeviceMetricsOverride", &json!({}));
 }
 
 fn time_moves_both_ways(page: &mut Page) {
