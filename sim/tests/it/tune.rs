@@ -98,7 +98,10 @@ fn two_changes_are_made_if_neither_is_enough() {
     // One cut of 20 s outlasts a suspicion of 15 s or of 8 s, but not one of 30 s.
     let cut = "--set fault[0]={at='2s',for='20s',partition='host1'} --seeds 4";
     let vary = "--vary suspicion_mult=3,15 --vary probe_interval=2s --vary gossip_nodes=4";
-    has(&said(&dir, 0, &format!("tune s.toml {cut} {vary} --confirm 5 --out out")), &["With 2 changes"]);
+    has(
+        &said(&dir, 0, &format!("tune s.toml {cut} {vary} --confirm 5 --out out")),
+        &["With 2 changes"],
+    );
     let changes = json!({ "config.suspicion_mult": "15", "config.probe_interval": "2s" });
     assert_eq!(parsed(&dir, "out/tune.json")["chosen"]["changes"], changes);
 }

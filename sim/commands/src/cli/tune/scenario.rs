@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
 use clap::Args;
-use uwasa_sim_base::{counted, folder, shell_word};
+use uwasa_sim_base::{folder, shell_word};
 use uwasa_sim_engine::run::memory::least_bytes;
 use uwasa_sim_engine::run::runner::Progress;
 use uwasa_sim_report::terminal::{Row, Text, Tone};
@@ -23,7 +23,7 @@ use crate::study::tune::for_scenario::{
 /// The most runs, unless `--budget` is given.
 const BUDGET: u32 = 800;
 /// The most expectations that hold before and after the change and are listed on a terminal without `--verbose`.
-const UNCHANGED_MAX: usize = 3;
+const UNCHANGED_MAX: usize = 4;
 
 /// The arguments that only a search for a scenario takes.
 #[derive(Debug, Args)]
@@ -81,7 +81,10 @@ pub(super) fn tune(
     let written = write(&tuning, &args.out);
     let files = if written.is_ok() { files(&tuning, &args.out) } else { Vec::new() };
     let verdict = Text::toned(tone(tuning.standing()), format!("{}.", tuning.verdict()));
-    console.rows([rows(&tuning), files, vec![Row::main(verdict)]].concat(), args.scenario.verbose);
+    console.rows(
+        [rows(&tuning, args.scenario.verbose), files, vec![Row::main(verdict)]].concat(),
+        args.scenario.verbose,
+    );
     written.map_err(|error| unwritable(&error, console))?;
     Ok(if tuning.standing() == Standing::Met { Exit::Met } else { Exit::Missed })
 }
@@ -153,7 +156,7 @@ const fn tone(standing: Standing) -> Tone {
     }
 }
 
-fn rows(tuning: &Tuning<'_>) -> Vec<Row> {
+fn rows(tuning: &Tuning<'_>, verbose: bool) -> Vec<Row> {
     let root = tuning.question.subject.spec.root();
     let mut rows = vec![
         Row::main(Text::toned(Tone::Strong, format!("{}: {}", root.name, root.title))),
@@ -164,14 +167,17 @@ fn rows(tuning: &Tuning<'_>) -> Vec<Row> {
     );
     rows.push(Row::blank());
     if tuning.standing() == Standing::Missed {
-        rows.extend(tuning.conflict_words().into_iter().map(Row::main));
-        rows.extend([Row::blank(), Row::main("The nearest candidates:")]);
-        for (changes, missed) in tuning.nearest() {
+        rows.extend(
+            tuning.conflict_words().into_iter().flat_map(|it| [Row::main(it), Row::blank()]),
+        );
+        let nearest = tuning.nearest();
+        rows.extend((!nearest.is_empty()).then(|| Row::main("The nearest candidates:")));
+        for (changes, missed) in nearest {
             rows.push(Row::main(Text::toned(Tone::Strong, format!("  {changes}"))));
             rows.extend(missed.iter().map(|it| Row::main(Text::status(Tone::Bad, "  MISS", it))));
         }
     } else {
-        rows.extend(passing(tuning));
+        rows.extend(passing(tuning, verbose));
     }
     rows.push(Row::blank());
     rows.extend(tuning.caveat().iter().chain(&tuning.advice()).map(|it| findings::warning(it)));
@@ -179,7 +185,7 @@ fn rows(tuning: &Tuning<'_>) -> Vec<Row> {
 }
 
 /// The changes, the expectations with them, and their price.
-fn passing(tuning: &Tuning<'_>) -> Vec<Row> {
+fn passing(tuning: &Tuning<'_>, verbose: bool) -> Vec<Row> {
     let mut rows = Vec::new();
     for [key, own, value] in tuning.changes() {
         let change = Text::from("  set ").and(Tone::Strong, format!("{key} = {value}"));
@@ -193,18 +199,15 @@ fn passing(tuning: &Tuning<'_>) -> Vec<Row> {
         let is_main = !was_met || unchanged <= UNCHANGED_MAX;
         let word = if answer.standing == Standing::Met { "PASS" } else { "OPEN" };
         rows.push(Row::new(is_main, Text::status(tone(answer.standing), word, &answer.wish)));
-        rows.push(Row::new(is_main, format!("        {}", answer.measured)));
+        rows.push(Row::new(!was_met || unchanged == 1, format!("        {}", answer.measured)));
         let before =
             own.map(|it| Text::toned(Tone::Faint, format!("        before: {}", it.measured())));
         rows.extend(before.map(|it| Row::new(!was_met, it)));
     }
-    if let more @ 1.. = unchanged.saturating_sub(UNCHANGED_MAX) {
+    if unchanged > UNCHANGED_MAX && !verbose {
         let text =
-            format!("{} in all are met as before", counted(more + UNCHANGED_MAX, "expectation"));
-        rows.push(
-            Row::main(Text::toned(Tone::Faint, format!("        {text} (see --verbose)")))
-                .screen_only(),
-        );
+            format!("and {} more, as before (--verbose shows them)", unchanged - UNCHANGED_MAX);
+        rows.push(Row::main(Text::toned(Tone::Faint, format!("        {text}"))).screen_only());
     }
     let effects = tuning.effects();
     if !effects.is_empty() {

@@ -76,6 +76,10 @@ impl Tuning<'_> {
                 self.confirmed(),
                 counted(self.question.confirmations, "fresh seed")
             ),
+            Standing::Missed if self.found.open > 0 => format!(
+                "The search ended without a result; {} had too few runs to tell",
+                counted(self.found.open, "candidate")
+            ),
             Standing::Missed => "No tested settings meet every expectation".into(),
         }
     }
@@ -108,8 +112,11 @@ impl Tuning<'_> {
 
     /// The verdict on each goal, and what the scenario's own settings gave if the best ones are others.
     pub(crate) fn answers(&self) -> Vec<(Answer, Option<&Goal>)> {
-        let if_met =
-            if self.standing() == Standing::Unproven { Standing::Unproven } else { Standing::Met };
+        let if_met = if self.standing() == Standing::Met || !self.best().missed().is_empty() {
+            Standing::Met
+        } else {
+            Standing::Unproven
+        };
         let answer = |goal: &Goal| {
             let standing = if goal.is_met() { if_met } else { Standing::Missed };
             let own = self.own().seen.goals.get(goal.kind).filter(|_| !self.changes().is_empty());
@@ -155,7 +162,7 @@ impl Tuning<'_> {
 
     /// The smallest sets of goals that no candidate meets together: single goals, or else pairs, or else all that the nearest miss.
     pub(super) fn conflicts(&self) -> Vec<Vec<&Goal>> {
-        if self.found.chosen.is_some() {
+        if self.found.chosen.is_some() || self.found.open > 0 {
             return Vec::new();
         }
         let missed = Vec::from_iter(self.nearest_all().map(Candidate::missed));
@@ -193,8 +200,8 @@ impl Tuning<'_> {
     }
 
     fn nearest_all(&self) -> impl Iterator<Item = &Candidate> {
-        let Found { candidates, ranking, .. } = &self.found;
-        nearest(candidates, ranking).into_iter().map(|at| &candidates[at])
+        let Found { candidates, ranking, open, .. } = &self.found;
+        nearest(candidates, &ranking[..ranking.len() - open]).into_iter().map(|at| &candidates[at])
     }
 
     /// If nothing passes, the nearest candidates: their changes, and each goal that they miss.

@@ -85,6 +85,8 @@ pub(crate) struct Found {
     pub(super) candidates: Vec<Candidate>,
     /// The positions of those that have run, the nearest first.
     pub(super) ranking: Vec<usize>,
+    /// How many at the end of `ranking` have missed nothing, but are not chosen.
+    pub(super) open: usize,
     /// The one that meets every goal, as far as it has run.
     pub(super) chosen: Option<usize>,
     pub(crate) runs: usize,
@@ -117,11 +119,23 @@ pub(crate) fn search(
     if chosen.is_none() {
         search.limit = question.budget;
         search.settle()?;
-        // After an interrupt, a candidate may have missed nothing without having reached its confirmation.
-        chosen = search.preferred().filter(|it| search.candidates[*it].seen.goals.are_met());
+        // The budget or an interrupt may end the search before a confirmation. A few lucky runs are no recommendation.
+        let is_tested = |it: &Candidate| it.screened >= SHOWN.min(question.seeds.len());
+        let open = search.preferred().map(|at| (at, &search.candidates[at]));
+        chosen = open.filter(|(_, it)| is_tested(it) && it.seen.goals.are_met()).map(|it| it.0);
     }
-    let ranking = search.ranked(search.simulated());
-    Ok(Found { candidates: search.candidates, ranking, chosen, runs: search.runs, is_cut_short })
+    // Those that have missed nothing only because they have hardly run come last.
+    let (known, open): (Vec<_>, Vec<_>) = (search.ranked(search.simulated()).into_iter())
+        .partition(|at| chosen == Some(*at) || !search.candidates[*at].missed().is_empty());
+    let (open_len, ranking) = (open.len(), [known, open].concat());
+    Ok(Found {
+        candidates: search.candidates,
+        ranking,
+        open: open_len,
+        chosen,
+        runs: search.runs,
+        is_cut_short,
+    })
 }
 
 struct Search<'a> {
@@ -416,4 +430,34 @@ fn filled(mut chosen: Vec<usize>, ranked: &[usize]) -> Vec<usize> {
     let others = Vec::from_iter(ranked.iter().filter(|it| !chosen.contains(it)));
     chosen.extend(others.into_iter().take(BEAM.saturating_sub(chosen.len())));
     chosen
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Agent, Configuration, Subject, Tuning};
+    use super::*;
+
+    #[test]
+    fn a_few_lucky_runs_are_no_recommendation() {
+        let subject = Subject::of(
+            "fault = [{ at = '1s', for = '12s', partition = 'host1' }]
+             expect = [{ figure = { name = 'flaps', at_most = 0 } }]",
+        );
+        let named = ["suspicion_mult=30".parse().unwrap()];
+        let question = Question {
+            space: Space::new(&subject, Agent::Serf, &named).unwrap(),
+            configuration: Configuration::of(&subject, Agent::Serf),
+            subject,
+            plugin: None,
+            seeds: (1..=20).collect(),
+            // Nothing is kept for a confirmation, as if an earlier one had failed.
+            confirmations: 0,
+            budget: 2,
+        };
+        let found = search(&question, 1, &Progress::default()).unwrap();
+        let tuning = Tuning { question: &question, found, remarks: Vec::new() };
+        assert!(tuning.verdict().ends_with("1 candidate had too few runs to tell"));
+        assert!(tuning.configuration().is_none() && tuning.conflict_words().is_empty());
+        assert_eq!(tuning.nearest()[0].0, "the scenario's own settings");
+    }
 }
