@@ -347,11 +347,13 @@ impl Checked {
 }
 
 /// Raise it when a figure of the same run changes, which no trace hash shows.
-const FIGURES: u64 = 3;
+const FIGURES: u64 = 2;
+/// The same for a sweep with servers, which also has the figures of their clients.
+const SERVER_FIGURES: u64 = 3;
 
 /// The combined trace hash of the canaries. A sweep without servers can be resumed by a program whose servers differ.
 fn behaviour(plugin: Option<&dyn Plugin>) -> String {
-    let mut hash = FIGURES;
+    let mut hash = if plugin.is_some() { SERVER_FIGURES } else { FIGURES };
     for canary in [CANARY, LARGE_CANARY].into_iter().chain(plugin.map(|_| SERVER_CANARY)) {
         match Spec::parse(canary, Path::new("canary.toml"), &[]) {
             Ok(spec) => {
