@@ -70,7 +70,7 @@ fn differences(compared: &Compared) -> Vec<Text> {
         vec![["", "median A", "median B", "B compared with A"].map(String::from).to_vec()];
     for (name, metric) in compared.differing() {
         let [a, b] = compared.medians(name).unwrap_or_default();
-        table.push(vec![name.short(), a, b, metric.words.clone()]);
+        table.push(vec![name.short(), a, b, compared.difference(name, metric)]);
     }
     let [name, a, b, _] = findings::widths(&table)[..] else { return Vec::new() };
     let line = |(number, row): (usize, &Vec<String>)| {

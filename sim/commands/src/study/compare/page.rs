@@ -68,7 +68,10 @@ fn figures(page: &mut Page, compared: &Compared) {
     for (name, metric) in names.iter().zip(metrics) {
         // Verdicts are no figures, and stand at the top of the page.
         let medians = compared.medians(name);
-        rows.extend(medians.map(|[a, b]| vec![metric.name.clone(), a, b, metric.words.clone()]));
+        rows.extend(
+            medians
+                .map(|[a, b]| vec![metric.name.clone(), a, b, compared.difference(name, metric)]),
+        );
     }
     page.fold("All figures", &counted(rows.len(), "figure"), false, |page| {
         page.table(&["Figure", "#Median of A", "#Median of B", "B compared with A"], &rows);

@@ -1,5 +1,7 @@
 //! The answer of a comparison, which its page and the terminal share: where the expectations hold, and what differs most.
 
+use uwasa_sim_engine::results::metric_table::Unit;
+
 use super::{Comparison, Metric, PAIRS_WANTED};
 use crate::study::sweep::{
     Collector, Figure, Finding, Goal, Goals, Name, RunRow, Series, Verdicts, varying,
@@ -7,7 +9,7 @@ use crate::study::sweep::{
 
 pub(crate) const LETTERS: [&str; 2] = ["A", "B"];
 /// The most figures that are shown beside those of the expectations.
-const DIFFERING_MAX: usize = 6;
+const DIFFERING_MAX: usize = 4;
 
 /// The runs of one side.
 pub(crate) struct Side {
@@ -79,6 +81,22 @@ impl Compared {
     pub(crate) fn medians(&self, name: &Name) -> Option<[String; 2]> {
         let [a, b] = self.figures.each_ref().map(|all| Figure::find(all, name));
         Some([a?.median(), b?.median()])
+    }
+
+    /// How B differs in a figure. The sentence of a share counts from 0 to 1, which would contradict medians in percent.
+    pub(crate) fn difference(&self, name: &Name, metric: &Metric) -> String {
+        let is_share =
+            Figure::find(&self.figures[0], name).is_some_and(|it| it.unit == Unit::Share);
+        match metric
+            .effect
+            .filter(|_| is_share && metric.differs() && metric.a.never == metric.b.never)
+        {
+            Some(it) => {
+                let [mean, low, high] = [it.mean, it.low, it.high].map(|it| 100.0 * it);
+                format!("{mean:+.2} percentage points [{low:+.2}, {high:+.2}]")
+            }
+            None => metric.words.clone(),
+        }
     }
 
     /// The expectations of both sides, paired by their words. Those that a side misses come first.

@@ -3,7 +3,7 @@
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::count;
 use uwasa_sim_engine::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILED, FALSE_FAILURES, Unit,
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILED, FALSE_FAILURES, RECOVERY, Unit,
 };
 use uwasa_sim_engine::results::outcome::Quantiles;
 use uwasa_sim_report::expectations::brief;
@@ -134,11 +134,13 @@ impl Name {
         }
     }
 
-    /// Of figures that vary about equally, people ask first what clients saw, and then for the usual one of a family.
+    /// Of figures that vary about equally, people ask first what clients saw, then for the time to recover, and then for
+    /// the usual one of a family.
     fn weight(&self) -> f64 {
         match self.subject {
             Subject::Zone(_) if self.key == Measure::ClientsAffected.key() => 1.0,
             Subject::Zone(_) | Subject::Route(_) => 3.0,
+            _ if self.key == RECOVERY.key => 2.0,
             _ if [FALSE_FAILURES.key, BYTE_RATE.key, FAILOVER, "t100"].contains(&&*self.key) => 1.5,
             Subject::Pool
             | Subject::Event(_)
