@@ -105,6 +105,29 @@ fn a_comparison_says_on_which_side_the_expectations_hold() {
 }
 
 #[test]
+fn a_side_does_not_win_because_less_is_asked_of_it() {
+    let dir = with("unequal", CRASH);
+    fs::write(dir.join("far.toml"), FAR).expect("a scenario");
+    for (flags, answer) in [
+        (
+            "s.toml --set config.suspicion_mult=16 --set-b expect=[]",
+            "The expectations do not hold with A, which alone has expectations.",
+        ),
+        ("s.toml --set-a expect=[]", "The expectations hold with B, which alone has expectations."),
+        (
+            "s.toml --set-a expect[1].detected.within=1s",
+            "with B, but not with A. Their expectations differ, and each side is judged by its own.",
+        ),
+        (
+            "far.toml --set network.latency=600ms --set-b work=[]",
+            "Some kind of request is never answered with A, which alone has clients.",
+        ),
+    ] {
+        has_in_order(&said(&dir, &format!("compare {flags} --seeds 1 --no-report")), &[answer]);
+    }
+}
+
+#[test]
 fn a_comparison_fails_only_for_a_report_that_was_asked_for() {
     let dir = with("unwritable", CRASH);
     fs::write(dir.join("reports"), "a file in place of the directory").expect("a file");

@@ -64,7 +64,12 @@ impl Compared {
             [false, true] => "with B, but not with A".into(),
             _ => "with neither A nor B".into(),
         };
-        verdicts.findings(&place)
+        let mut findings = verdicts.findings(&place, &|at| LETTERS[at].into());
+        let both_expect = self.sides.iter().all(|it| it.goals.expectations().next().is_some());
+        if both_expect && self.expectations().iter().flatten().any(Option::is_none) {
+            findings[0].text += " Their expectations differ, and each side is judged by its own.";
+        }
+        findings
     }
 
     /// The largest difference in one sentence.

@@ -79,8 +79,9 @@ fn ranges<'a>(axes: &'a Grid, holds: &[bool], wanted: bool) -> Option<Vec<(&'a A
     is_box.then_some(ranges)
 }
 
+/// A plain "and" would read as two independent conditions.
 fn both(ranges: &[(&Axis, Vec<bool>)]) -> String {
-    Vec::from_iter(ranges.iter().map(|(axis, inside)| with(axis, inside))).join(" and ")
+    Vec::from_iter(ranges.iter().map(|(axis, inside)| with(axis, inside))).join(" together ")
 }
 
 /// `with network.loss up to 0.1`.
@@ -158,8 +159,8 @@ mod tests {
         let axes = ["n=4,8,16", "loss=0,0.1,0.5"];
         for (holds, words) in [
             ("yyn yyn yyn", "with loss up to 0.1, but not at 0.5"),
-            ("yyn yyn nnn", "only with n up to 8 and with loss up to 0.1"),
-            ("yyy yyy ynn", "except with n at 16 and with loss from 0.1 on"),
+            ("yyn yyn nnn", "only with n up to 8 together with loss up to 0.1"),
+            ("yyy yyy ynn", "except with n at 16 together with loss from 0.1 on"),
             ("yyn ynn ynn", "at 4 of 9 points, always with loss at 0, never with loss at 0.5"),
         ] {
             assert_eq!(said(&axes, holds).0, words);

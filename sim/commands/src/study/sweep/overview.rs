@@ -50,7 +50,8 @@ impl Overview {
 
     /// The sentence that answers the sweep. More follow if clients get no answers or invariants are violated.
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        self.verdicts.findings(&|holds| place(&self.axes, holds))
+        self.verdicts
+            .findings(&|holds| place(&self.axes, holds), &|at| self.axes.point(at).to_string())
     }
 
     /// What is missed at the point where the first finding changes, or else that the scenario expects nothing.
