@@ -148,6 +148,33 @@ fn a_cluster_that_answers_nothing_does_not_pass() {
 }
 
 #[test]
+fn a_cluster_that_answered_nothing_from_the_start_passes_only_with_a_warning() {
+    let dir = with("silent", LEADER_DIES);
+    let goal = "--set expect=[{figure={name='raft_bytes_per_second',at_most='100kB/s'}}]";
+    let tune = format!("tune s.toml {goal} --set fault=[] --seeds 1 --confirm 1 --out out");
+    let warning = "Some kind of request is never answered in 1 of 1 seed.";
+    has(&said(&dir, 0, &format!("{tune} --set servers.election=60s")), &[warning]);
+    has(&read(&dir, "out/report.html"), &[warning]);
+    assert!(!said(&dir, 0, &tune).contains("never answered"));
+}
+
+#[test]
+fn a_file_that_no_search_has_written_is_neither_replaced_nor_removed() {
+    let dir = with("foreign", FLAKY);
+    let tune = "tune s.toml --vary suspicion_mult=2 --seeds 1 --out .";
+    let is_kept = || {
+        fs::write(dir.join("agent.json"), "mine").expect("a file");
+        has(&said(&dir, 2, tune), &["agent.json: the search would replace this file"]);
+        assert_eq!(read(&dir, "agent.json"), "mine");
+        fs::remove_file(dir.join("agent.json")).expect("the file");
+    };
+    is_kept();
+    // A search without a result leaves its `tune.json`, but has written no configuration.
+    said(&dir, 1, tune);
+    is_kept();
+}
+
+#[test]
 fn a_wrong_question_is_refused_before_anything_runs() {
     let dir = with("wrong", FLAKY);
     fs::write(dir.join("tuned.toml"), FLAKY).expect("a scenario");
@@ -160,6 +187,7 @@ fn a_wrong_question_is_refused_before_anything_runs() {
         ("--nodes 5 --want detect=5s --vary gossip_nodes", "cannot be used with"),
         ("--nodes 5 --want detect=5s --set nodes=4", "change a scenario: name one"),
         ("tuned.toml --out .", "would replace this file"),
+        ("--quiet", "sim tune [OPTIONS] <SCENARIO>"),
         ("nowhere.toml", "cannot be read"),
     ] {
         has(&said(&dir, 2, &format!("tune {flags}")), &[part]);

@@ -15,6 +15,8 @@ use uwasa_sim_scenario::Nanos;
 const BAR_PERIOD: Duration = Duration::from_millis(100);
 const LINE_PERIOD: Duration = Duration::from_secs(5);
 const ESTIMATE_AFTER: Duration = Duration::from_secs(3);
+/// The noun of a search for a scenario, which usually ends long before its budget of runs is spent.
+pub(super) const BUDGETED: &str = "allowed runs";
 
 /// What there is to do.
 pub(super) struct Work {
@@ -74,7 +76,7 @@ impl View<'_> {
     fn bar(&self) -> ProgressBar {
         let bar =
             ProgressBar::with_draw_target(Some(self.todo.total), ProgressDrawTarget::stderr());
-        let style = ProgressStyle::with_template("{prefix} [{bar:30}] {msg}");
+        let style = ProgressStyle::with_template("{prefix} [{bar:20}] {wide_msg}");
         bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()).progress_chars("=> "));
         bar.set_prefix(self.todo.name.clone());
         bar
@@ -101,7 +103,10 @@ impl View<'_> {
             0 => done as f64 / self.todo.runs as f64,
             total => seconds(self.progress.virtual_nanos()) / seconds(total),
         };
-        let left = time_left(share, self.started.elapsed());
+        let mut left = time_left(share, self.started.elapsed());
+        if self.todo.noun == BUDGETED {
+            left = left.replace("about", "up to");
+        }
         format!("{done} of {} {}{percent}, {speed}{left}", self.todo.runs, self.todo.noun)
     }
 }
@@ -126,5 +131,18 @@ mod tests {
         let left = |share, elapsed| time_left(share, Duration::from_secs(elapsed));
         assert_eq!([left(0.25, 10), left(0.25, 60)], [", about 30 s left", ", about 3 min left"]);
         assert_eq!([left(0.0, 10), left(0.5, 1), left(1.0, 10)], ["", "", ""]);
+    }
+
+    #[test]
+    fn the_time_that_a_budget_leaves_is_no_estimate() {
+        let words = |noun| {
+            let progress = Progress::default();
+            let spec = uwasa_sim_scenario::Spec::of("title = 't'\nnodes = 2\nduration = '1s'");
+            progress.run(&spec, None, 1, None).unwrap();
+            let todo = Work { name: "t".into(), noun, runs: 800, total: 0 };
+            let started = Instant::now().checked_sub(ESTIMATE_AFTER).unwrap();
+            View { todo, started, progress: &progress }.words()
+        };
+        assert!(words(BUDGETED).contains(", up to ") && words("seeds").contains(", about "));
     }
 }

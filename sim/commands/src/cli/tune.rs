@@ -22,6 +22,9 @@ use crate::study::tune::{
     latency, loss, scenario, search_and_warn, write_with,
 };
 
+const USAGE: &str = "sim tune [OPTIONS] <SCENARIO>
+       sim tune [OPTIONS] --nodes <N> --want <TARGET>";
+
 const EXAMPLES: &str = "\
 Examples:
   sim tune flaky-pod.toml
@@ -57,7 +60,7 @@ Exit codes:
 
 /// Arguments of `sim tune`.
 #[derive(Debug, Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, override_usage = USAGE)]
 pub(super) struct TuneArgs {
     #[command(flatten)]
     pub(super) scenario: ScenarioArgs,

@@ -17,7 +17,8 @@ use crate::program::Program;
 use crate::study::sweep::page::PAGE;
 use crate::study::tune::Standing;
 use crate::study::tune::for_scenario::{
-    AGENT, Agent, Configuration, Question, SCENARIO, Space, Subject, Tuning, Vary, search, write,
+    AGENT, Agent, Configuration, Question, SCENARIO, Space, Subject, Tuning, Vary, foreign, search,
+    write,
 };
 
 /// The most runs, unless `--budget` is given.
@@ -67,7 +68,7 @@ pub(super) fn tune(
     jobs.limited.filter(|_| !args.quiet).into_iter().for_each(|it| console.error(it));
     let (name, runs) = (spec.root().name.clone(), question.budget);
     let total = spec.root().duration.saturating_mul(runs as u64);
-    let todo = progress::Work { name, noun: "runs at most", runs, total };
+    let todo = progress::Work { name, noun: progress::BUDGETED, runs, total };
     let stop = interrupt::listen("reporting the best settings so far");
     let work = |progress: &Progress| search(&question, jobs.count, progress);
     let found = progress::shown_work(todo, args.quiet, &stop, work);
@@ -121,7 +122,12 @@ fn ask(
         ));
     }
     let inputs = files.sources.iter().map(|it| it.path.as_path()).chain([file]);
-    problems.extend(inputs.filter(|it| is_output(it, &args.out)).map(|it| {
+    let mut endangered =
+        Vec::from_iter(inputs.filter(|it| is_output(it, &args.out)).map(PathBuf::from));
+    if endangered.is_empty() {
+        endangered = foreign(&args.out);
+    }
+    problems.extend(endangered.iter().map(|it| {
         format!("{}: the search would replace this file: give another --out", it.display())
     }));
     let space = Space::new(&subject, agent, vary).map_err(|all| problems.extend(all)).ok();
@@ -180,7 +186,7 @@ fn rows(tuning: &Tuning<'_>, verbose: bool) -> Vec<Row> {
         rows.extend(passing(tuning, verbose));
     }
     rows.push(Row::blank());
-    rows.extend(tuning.caveat().iter().chain(&tuning.advice()).map(|it| findings::warning(it)));
+    rows.extend(tuning.warnings().iter().map(|it| findings::warning(it)));
     rows
 }
 

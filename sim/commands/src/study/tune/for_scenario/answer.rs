@@ -84,8 +84,25 @@ impl Tuning<'_> {
         }
     }
 
+    /// What the user must know before relying on the result.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        [self.silence(), self.caveat(), self.advice()].into_iter().flatten().collect()
+    }
+
+    /// Says that the chosen settings leave clients without answers, which no expectation of the scenario forbids.
+    fn silence(&self) -> Option<String> {
+        let Seen { unanswered, seeds, .. } = self.evidence();
+        (self.found.chosen.is_some() && *unanswered > 0).then(|| {
+            format!(
+                "Some kind of request is never answered in {unanswered} of {}. If the cluster is meant to work, add an \
+                 expectation on its clients.",
+                counted(seeds.len(), "seed")
+            )
+        })
+    }
+
     /// What to do about a search that its budget has ended.
-    pub(crate) fn advice(&self) -> Option<String> {
+    fn advice(&self) -> Option<String> {
         let budget = counted(self.question.budget, "run");
         let remedy = match self.standing() {
             Standing::Unproven => "raise --budget, or lower --confirm",
@@ -148,7 +165,7 @@ impl Tuning<'_> {
     }
 
     /// Names the simulated settings that the agent's file cannot express.
-    pub(crate) fn caveat(&self) -> Option<String> {
+    fn caveat(&self) -> Option<String> {
         let configuration = self.configuration()?;
         let (_, lacking) = configuration.file();
         (!lacking.is_empty()).then(|| {

@@ -108,7 +108,9 @@ impl Space {
             axes.extend(own.map(|it| Axis { key: it.key.into(), values: Vec::new() }));
         }
         let mut space = Self {
-            keeps_probe_margin: axes.iter().all(|it| it.values.is_empty())
+            keeps_probe_margin: axes
+                .iter()
+                .all(|it| it.values.is_empty() || !it.key.starts_with("config.probe_"))
                 && has_probe_margin(&subject.spec),
             knobs: axes.into_iter().map(|it| Knob::new(it, subject)).collect(),
             datacenters: subject.spec.datacenters.len(),
@@ -285,6 +287,17 @@ mod tests {
             space.sets(&shortest),
             ["config.probe_interval=200ms", "config.probe_timeout=100ms"]
         );
+    }
+
+    #[test]
+    fn values_for_another_setting_do_not_admit_a_probe_interval_without_indirect_probes() {
+        let is_usable = |named: &[&str]| {
+            let (subject, space) = space("", Agent::Serf, named).unwrap();
+            let value = space.knobs[0].values.iter().position(|it| it == "500ms").unwrap();
+            space.is_usable(&subject, &Space::changed(&space.own(), 0, value))
+        };
+        assert!(!is_usable(&["probe_interval", "suspicion_mult=8"]));
+        assert!(is_usable(&["probe_interval=500ms"]));
     }
 
     #[test]

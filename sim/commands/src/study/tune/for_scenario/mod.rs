@@ -20,7 +20,7 @@ pub(crate) use super::output::{AGENT, SCENARIO};
 pub(crate) use agent::{Agent, Configuration};
 pub(crate) use answer::Tuning;
 pub(crate) use knobs::{Space, Vary};
-pub(crate) use output::write;
+pub(crate) use output::{foreign, write};
 pub(crate) use search::search;
 
 /// A scenario with the changes of the command line.

@@ -1,5 +1,6 @@
 //! The files of a search: the agent's configuration, the scenario with the changes, JSON and a page.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value as Json, json};
@@ -14,6 +15,19 @@ use crate::study::sweep::page::PAGE;
 use crate::study::sweep::plots::Chart;
 use crate::study::sweep::{Goal, cell};
 
+/// The files in `out` that a search would replace or remove, although no earlier search has written them.
+pub(crate) fn foreign(out: &Path) -> Vec<PathBuf> {
+    let earlier =
+        fs::read(out.join(DOCUMENT)).ok().and_then(|it| serde_json::from_slice::<Json>(&it).ok());
+    // A search for targets has no key `chosen`, and always writes both files.
+    let has_written = earlier.is_some_and(|it| it.get("chosen") != Some(&Json::Null));
+    [AGENT, SCENARIO]
+        .iter()
+        .map(|name| out.join(name))
+        .filter(|it| !has_written && it.exists())
+        .collect()
+}
+
 /// Writes the files to `out`, and returns them. `tuned.toml` and `agent.json` exist only if a candidate passes.
 ///
 /// # Errors
@@ -26,8 +40,7 @@ pub(crate) fn write(tuning: &Tuning<'_>, out: &Path) -> Result<Vec<PathBuf>, Rep
     }
     files.extend([(DOCUMENT, format!("{:#}\n", document(tuning))), (PAGE, page(tuning)?)]);
     let files = Vec::from_iter(files.into_iter().map(|(name, it)| (name.into(), it.into_bytes())));
-    // Only an earlier search's files are removed: a file of the same name elsewhere is the user's.
-    let is_reused = out.join(DOCUMENT).exists();
+    let is_reused = out.join(DOCUMENT).exists() && foreign(out).is_empty();
     Ok(folder::exchange(out, &files, &|name| is_reused && OPTIONAL.contains(&name))?)
 }
 
@@ -76,8 +89,7 @@ fn page(tuning: &Tuning<'_>) -> Result<String, ReportError> {
         note: own.map(|it| format!("With the scenario's own settings: {}", it.measured())),
     };
     let cards = Vec::from_iter(tuning.answers().into_iter().map(card));
-    let warnings =
-        [tuning.conflict_words(), Vec::from_iter(tuning.caveat()), Vec::from_iter(tuning.advice())];
+    let warnings = [tuning.conflict_words(), tuning.warnings()];
     let verdict = (tuning.standing(), tuning.verdict());
     let mut page = begin(&title, verdict, &[], &warnings.concat(), &cards);
     page.raw("<div class=\"beside\">\n<div>\n");

@@ -39,6 +39,8 @@ pub(super) struct Seen {
     pub(super) goals: Goals,
     pub(super) figures: Collector,
     pub(super) seeds: Vec<u64>,
+    /// The number of runs in which some kind of request was never answered.
+    pub(super) unanswered: usize,
 }
 
 pub(super) struct Candidate {
@@ -407,6 +409,7 @@ fn note(seen: &mut Seen, seed: u64, row: &RunRow, wants_answers: bool) {
     seen.goals.0.retain(|it| wants_answers || it.kind != Kind::Answers);
     seen.figures.add_paired(row);
     seen.seeds.push(seed);
+    seen.unanswered += usize::from(row.is_answered() == Some(false));
 }
 
 /// Of ranked candidates, those that meet a goal, or a combination of goals, which no better one meets.
