@@ -1,6 +1,9 @@
 //! The result of one seed.
 
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+
 use super::history::Document;
+use super::mass_failures::MassFailures;
 use super::metrics::{Aftermath, Membership, Route, SeedResult, Writes};
 use super::traffic::Traffic;
 use crate::check::oracle::Scalars;
@@ -25,6 +28,9 @@ pub struct PoolRun {
     /// `None` without servers. Those of a WAN pool are those of its datacenters.
     pub rare: Option<RareStates>,
     pub(crate) scalars: Scalars,
+    /// The restarts that this seed has drawn; `None`: they are those of the scenario.
+    pub(crate) restarts: Option<Vec<(NodeIndex, Nanos)>>,
+    pub(crate) mass_failures: MassFailures,
     pub recovery: Aftermath,
     pub membership: Membership,
     /// `None` without servers.
@@ -43,6 +49,8 @@ impl From<SeedResult> for PoolRun {
             excuses,
             rare: None,
             scalars,
+            restarts: None,
+            mass_failures: MassFailures::default(),
             recovery,
             membership,
             writes,
@@ -51,6 +59,15 @@ impl From<SeedResult> for PoolRun {
         };
         run.scalars.converged_at = run.result.converged_at;
         run
+    }
+}
+
+impl PoolRun {
+    /// Keeps what a summary must know of the faults that this seed has drawn.
+    pub fn note_faults(&mut self, drawn: &Datacenter) {
+        self.scalars.last_fault = drawn.last_fault();
+        self.restarts = drawn.is_drawn().then(|| drawn.restarts());
+        self.result.notes.extend(drawn.draw_note().map(String::from));
     }
 }
 

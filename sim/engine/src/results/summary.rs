@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 
 use uwasa_sim_base::{seconds, shell_word, sorted};
-use uwasa_sim_scenario::{Datacenter, Objective, Spec};
+use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Objective, Spec};
 
 use super::history::Document;
+use super::mass_failures::MassFailures;
 use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
 use super::metrics::impact::LostLock;
 use super::metrics::{Aftermath, Membership, SeedResult};
 use super::outcome::{
-    InvariantOutcome, Outcome, Quantiles, RouteFigures, SizeFigures, Timing, WriteFigures,
-    size_in_words,
+    ExpectOutcome, InvariantOutcome, Note, Outcome, Quantiles, RouteFigures, SizeFigures, Timing,
+    WriteFigures, size_in_words,
 };
 use super::real::RealRuns;
+use super::traffic::{self, Traffic};
 use super::{PoolRun, Run};
 use crate::check::{Excuse, Excuses};
 
@@ -28,9 +30,15 @@ pub struct Summary<'a> {
 /// All finished seeds of one datacenter, or of the WAN pool.
 pub struct PoolSummary<'a> {
     pub scenario: &'a Datacenter,
+    /// The scenario with the faults of the seed that is shown, if each seed draws its own.
+    drawn: Option<Datacenter>,
+    /// For each seed, the restarts that it has drawn; empty if all seeds have those of the scenario.
+    pub drawn_restarts: Vec<Vec<(NodeIndex, Nanos)>>,
     pub results: Vec<SeedResult>,
     /// The same seeds under Serf's rules, if the scenario asks for the comparison.
     pub under_serf: Vec<SeedResult>,
+    /// The results of the expectations in those runs.
+    pub serf_expects: Vec<ExpectOutcome>,
     pub outcome: Outcome,
     /// Which checkers were off, over all seeds.
     pub excuses: Vec<Excuse>,
@@ -44,6 +52,12 @@ pub struct PoolSummary<'a> {
     pub cluster_size: Option<Vec<SizeFigures>>,
     /// `None` without servers.
     pub writes: Option<WriteFigures>,
+    /// For each seed, the most bytes that one server sent in each second; empty unless an expectation bounds that.
+    pub server_peaks: Vec<Vec<u64>>,
+    /// For each seed, the nodes that have found by themselves that they may be cut off.
+    pub mass_failures: Vec<MassFailures>,
+    /// In the root pool, the warning that all seeds share their draws. It is among the notes too.
+    pub warning: Option<String>,
     /// The history of one seed.
     pub history: Option<Document>,
     /// `None`: the seeds were simulated.
@@ -64,7 +78,17 @@ impl<'a> Summary<'a> {
         if let Some(wan) = &mut wan {
             wan.outcome.met &= datacenters.iter().all(|it| it.outcome.met);
         }
-        Self { spec, datacenters, wan, routes: RouteFigures::all(&spec.datacenters, &routes) }
+        for (index, pool) in datacenters.iter_mut().chain(&mut wan).enumerate() {
+            let shown = pool.shown().filter(|_| pool.scenario.draws_per_seed());
+            pool.drawn = shown.and_then(|it| spec.for_seed(it.seed).pools().nth(index).cloned());
+        }
+        let routes = RouteFigures::all(&spec.datacenters, &routes);
+        let mut summary = Self { spec, datacenters, wan, routes };
+        let root = summary.root_mut();
+        root.warning = spec.shared_draws_warning();
+        let note = root.warning.clone().map(|text| Note { text, first_seed: 0, seeds: 0 });
+        root.outcome.notes.splice(..0, note);
+        summary
     }
 
     /// The pool that has the verdict and the invariants of the whole scenario.
@@ -113,19 +137,34 @@ impl<'a> PoolSummary<'a> {
         let history = runs.iter_mut().find_map(|it| it.history.take());
         let writes: Vec<_> = runs.iter_mut().filter_map(|it| it.writes.take()).collect();
         let memberships = runs.iter_mut().map(|it| std::mem::take(&mut it.membership)).collect();
+        let traffic = runs
+            .iter()
+            .filter_map(|it| it.traffic.as_ref())
+            .filter(|_| traffic::is_bounded(scenario));
+        let server_peaks = Vec::from_iter(traffic.map(Traffic::peaks));
+        let mass_failures =
+            runs.iter_mut().map(|it| std::mem::take(&mut it.mass_failures)).collect();
+        let drawn_restarts = runs.iter_mut().filter_map(|it| it.restarts.take()).collect();
         let (results, recoveries): (Vec<_>, Vec<_>) =
             runs.into_iter().map(|it| (it.result, it.recovery)).unzip();
         let counts = |_, objective: &Objective| {
             let readings = writes.iter().map(|it| it.impact.reading_for(objective));
-            Quantiles::of(readings.map(|it| Some(it.number(objective.measure))))
+            Quantiles::of(readings.map(|it| it.sample(objective.measure)))
         };
-        let outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
+        let mut outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
+        traffic::add_figures(scenario, &server_peaks, &mut outcome.expects);
         let (writes, under_serf) = (WriteFigures::of(writes), Vec::new());
         let cluster_size = Some(SizeFigures::all(&recoveries));
         Self {
             scenario,
+            drawn: None,
+            drawn_restarts,
             results,
             under_serf,
+            serf_expects: Vec::new(),
+            server_peaks,
+            mass_failures,
+            warning: None,
             outcome,
             excuses: excuses.shares(),
             undecided: excuses.undecided,
@@ -137,6 +176,18 @@ impl<'a> PoolSummary<'a> {
             history,
             real: None,
         }
+    }
+
+    /// Keeps the results of the same seeds under Serf's rules. They do not change the verdict.
+    pub fn compare_with_serf(&mut self, serf: PoolSummary<'_>) {
+        if !serf.results.is_empty() {
+            (self.under_serf, self.serf_expects) = (serf.results, serf.outcome.expects);
+        }
+    }
+
+    /// The scenario as the seed of [`Self::shown`] has run it. Charts take their faults from it.
+    pub fn shown_scenario(&self) -> &Datacenter {
+        self.drawn.as_ref().unwrap_or(self.scenario)
     }
 
     /// The command that runs one seed again.
@@ -188,10 +239,16 @@ impl<'a> PoolSummary<'a> {
         it.fail == 0 && it.pass > 0 && !self.undecided.contains_key(it.name)
     }
 
-    /// The seed that a report shows in detail, and what it measured.
-    pub fn shown_membership(&self) -> Option<(u64, &Membership)> {
+    /// The position in `results` of the seed that a report shows in detail.
+    pub fn shown_index(&self) -> Option<usize> {
         let seed = self.history.as_ref().map(|it| it.seed).or_else(|| Some(self.shown()?.seed))?;
-        Some((seed, self.memberships.get(self.results.iter().position(|it| it.seed == seed)?)?))
+        self.results.iter().position(|it| it.seed == seed)
+    }
+
+    /// That seed, and what it measured.
+    pub fn shown_membership(&self) -> Option<(u64, &Membership)> {
+        let index = self.shown_index()?;
+        Some((self.results[index].seed, self.memberships.get(index)?))
     }
 
     /// The first seed that missed the first unmet expectation.

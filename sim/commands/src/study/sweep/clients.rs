@@ -7,7 +7,7 @@ use uwasa_sim_base::seconds;
 use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::results::metrics::Writes;
 use uwasa_sim_engine::results::outcome::RouteFigures;
-use uwasa_sim_scenario::Spec;
+use uwasa_sim_scenario::{Measure, Spec};
 
 /// The figures of a run with servers. Rows of older sweeps lack them.
 #[derive(Serialize, Deserialize)]
@@ -22,8 +22,9 @@ pub(super) struct Zone {
     pub(super) name: String,
     /// The keys of the figures that are only lower bounds.
     pub(super) unresolved: Vec<String>,
+    /// `None`: the run has no sample of it.
     #[serde(flatten)]
-    pub(super) figures: BTreeMap<String, f64>,
+    pub(super) figures: BTreeMap<String, Option<f64>>,
 }
 
 impl ClientRow {
@@ -33,12 +34,41 @@ impl ClientRow {
             let (mut figures, mut unresolved) = (BTreeMap::new(), Vec::new());
             for measure in &zone.measures {
                 let reading = writes.impact.reading(*measure, Some(&zone.name), None);
-                figures.insert(measure.json_key(), reading.number(*measure));
+                figures.insert(measure.json_key(), reading.sample(*measure));
                 unresolved.extend(reading.unresolved.then(|| measure.json_key()));
             }
             zones.push(Zone { name: zone.name.clone(), unresolved, figures });
         }
         Self { writes_again_s: writes.again.iter().map(|it| it.map(seconds)).collect(), zones }
+    }
+}
+
+impl ClientRow {
+    /// Whether each kind of client had a result in some zone; `None`: there are no clients.
+    pub(super) fn is_answered(&self) -> Option<bool> {
+        // These figures have no sample unless a request of their kind has succeeded.
+        const WITNESSES: [Measure; 6] = [
+            Measure::WriteLatency,
+            Measure::ReadLatency,
+            Measure::DnsLatency,
+            Measure::HttpLatency,
+            Measure::WatchesUnavailable,
+            Measure::LocksLost,
+        ];
+        let of_kind = |measure| {
+            let samples = self.zones.iter().filter_map(|zone| zone.sample(measure));
+            samples.map(|it| it.is_some()).max()
+        };
+        WITNESSES.into_iter().filter_map(of_kind).min()
+    }
+}
+
+impl Zone {
+    /// `None`: the zone has no clients for this measure. `Some(None)`: the run has no sample of it.
+    pub(super) fn sample(&self, measure: Measure) -> Option<Option<f64>> {
+        let key = measure.json_key();
+        // Earlier releases stored a missing sample as an unresolved zero.
+        Some(self.figures.get(&key)?.filter(|it| *it > 0.0 || !self.unresolved.contains(&key)))
     }
 }
 
@@ -53,6 +83,9 @@ pub(super) struct RouteRow {
     /// This and the following times are zero if no request failed, so that every seed has a value to compare.
     pub(super) slowest_failure_s: f64,
     pub(super) outage_s: f64,
+    /// The outage had not ended, so its length is a lower bound.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) unresolved: bool,
     pub(super) recovery_s: Option<f64>,
 }
 
@@ -72,7 +105,12 @@ impl RouteRow {
                     slowest_answer_s: route.slowest_answer.map(seconds),
                     slowest_failure_s: route.slowest_failure.map_or(0.0, seconds),
                     outage_s: seconds(route.outage),
-                    recovery_s: route.recovery.or((route.failed == 0).then_some(0)).map(seconds),
+                    unresolved: route.is_unresolved,
+                    recovery_s: route
+                        .recovery
+                        .or((route.failed == 0).then_some(0))
+                        .filter(|_| !route.never_recovered)
+                        .map(seconds),
                 });
             }
         }
