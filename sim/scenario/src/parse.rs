@@ -55,7 +55,9 @@ impl Spec {
             let chance = Chance::new(attempt, &part.path);
             let mut table = part.field().table("a table", problems)?;
             let is_per_seed = flag(&mut table, draws::KEY, problems);
+            let compare_with_serf = flag(&mut table, "compare_with_serf", problems);
             let mut pool = build(part, table, source, &chance, problems)?;
+            pool.compare_with_serf = compare_with_serf;
             chance.mark(&mut pool, is_per_seed, source);
             Some(pool)
         };
@@ -107,11 +109,8 @@ fn build(
     let (root, federation) = (&part.root, part.federation.as_ref());
     let (title, description) = heading(&mut table, problems);
     let seeds = seeds(&mut table, problems);
-    let duration = table
-        .required("duration", "duration = \"60s\", the virtual time to simulate", problems)
-        .and_then(|field| field.positive(problems));
+    let duration = duration(&mut table, problems);
     let series_bucket = series_bucket(&mut table, duration, problems);
-    let compare_with_serf = flag(&mut table, "compare_with_serf", problems);
     let mut script = script::Draft::default();
     let nodes::Nodes { specs, names, regions, takers, like_serf, arrivals } =
         nodes::read(&mut table, duration, &mut script, problems);
@@ -120,15 +119,8 @@ fn build(
     let start = start::read(&mut table, duration, &names, &mut script, problems);
     let (faults, fault_variants) =
         fault::read(&mut table, duration, &names, arrivals.crashes, chance, problems);
-    let servers = servers::read(
-        &mut table,
-        duration,
-        &names,
-        &specs,
-        (&faults, chance),
-        federation,
-        problems,
-    );
+    let drawn = (&faults[..], chance);
+    let servers = servers::read(&mut table, duration, &names, &specs, drawn, federation, problems);
     settings.keep_snapshots(&faults, problems);
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);
@@ -172,9 +164,15 @@ fn build(
     scenario.config_hash = hash::config_hash(&scenario, servers.as_ref(), &fault_variants);
     let has_token_clients = servers.as_ref().is_some_and(|it| !it.tokens.is_empty());
     let (servers, arrivals) = (servers.map(Into::into), arrivals.boots);
-    let plain = Datacenter { has_token_clients, compare_with_serf, ..settings.apply_to(scenario) };
+    let plain = Datacenter { has_token_clients, ..settings.apply_to(scenario) };
     let judged = Datacenter { of_reachable, after_last_fault, figure_bounds, script, ..plain };
     Some(hash::with_joins(Datacenter { servers, fault_variants, arrivals, ..judged }))
+}
+
+fn duration(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Nanos> {
+    table
+        .required("duration", "duration = \"60s\", the virtual time to simulate", problems)
+        .and_then(|field| field.positive(problems))
 }
 
 fn flag(table: &mut Table<'_>, key: &'static str, problems: &mut Problems<'_>) -> bool {

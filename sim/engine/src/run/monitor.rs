@@ -160,19 +160,8 @@ pub(super) fn conclude(
     // A large world and its document need not fit into memory together.
     drop((nodes, pool));
     let history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
-    let mut run = PoolRun {
-        result,
-        excuses,
-        rare,
-        scalars,
-        restarts: None,
-        mass_failures,
-        recovery,
-        membership,
-        writes,
-        traffic,
-        history,
-    };
+    let run = PoolRun { excuses, rare, scalars, recovery, membership, ..PoolRun::from(result) };
+    let mut run = PoolRun { mass_failures, writes, traffic, history, ..run };
     figure_bounds::judge(datacenter, &mut run);
     run
 }
