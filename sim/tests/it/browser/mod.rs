@@ -199,8 +199,8 @@ fn fits_the_first_screen(browser: &mut Page, name: &str) {
 /// The buttons above the picture choose which one is seen, and each of them fits.
 fn shows_each_picture_of_servers(browser: &mut Page, name: &str) {
     let seen = "[...document.querySelectorAll('.tabs figure')].map((it) => it.checkVisibility())";
-    let only = |shown: usize| json!([0, 1, 2, 3].map(|index| index == shown));
-    for index in 0..4 {
+    let only = |shown: usize| json!([0, 1, 2, 3, 4].map(|index| index == shown));
+    for index in 0..5 {
         browser.eval(&format!("document.querySelectorAll('.tabs label')[{index}].click()"));
         assert_eq!(browser.eval(seen), only(index), "{name}: button {index}");
         fits_the_first_screen(browser, name);
@@ -208,7 +208,7 @@ fn shows_each_picture_of_servers(browser: &mut Page, name: &str) {
     // The arrow keys choose too.
     browser.eval("document.querySelector('.tabs input:checked').focus()");
     browser.key("ArrowLeft", 37);
-    assert_eq!(browser.eval(seen), only(2), "{name}: the keyboard");
+    assert_eq!(browser.eval(seen), only(3), "{name}: the keyboard");
 }
 
 /// What is folded on the screen is there on paper.
