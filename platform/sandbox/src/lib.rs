@@ -11,7 +11,9 @@ mod other;
 use linux as system;
 #[cfg(not(target_os = "linux"))]
 use other as system;
-pub use system::{Cable, Network, Poller, isolate, signal_group, spawn_group, thread_cpu_time};
+pub use system::{
+    Cable, Network, Poller, is_ended_by, isolate, signal_group, spawn_group, thread_cpu_time,
+};
 
 /// Why this process cannot have a sandbox.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +35,21 @@ pub enum Error {
          A container needs `--privileged`"
     )]
     Namespaces(io::Error),
+    /// The kernel refuses new namespaces, and has a setting that explains it.
+    #[error(
+        "--real cannot create namespaces: {source}; this machine restricts unprivileged user namespaces with {setting} = {value}. \
+         Run it as root, or let root run `sysctl -w {setting}={allowing}`. A container needs `--privileged`"
+    )]
+    Restricted {
+        /// The kernel's error.
+        source: io::Error,
+        /// The name of the setting, as `sysctl` has it.
+        setting: &'static str,
+        /// Its current value.
+        value: &'static str,
+        /// A value that allows user namespaces.
+        allowing: &'static str,
+    },
     /// The program cannot start itself in the sandbox.
     #[error("--real cannot start sim again in its namespaces: {0}")]
     Restart(io::Error),

@@ -4,7 +4,7 @@
 
 use std::io;
 use std::net::Ipv4Addr;
-use std::process::{Child, Command};
+use std::process::{Child, Command, ExitStatus};
 use std::time::Duration;
 
 use crate::{Error, Signal};
@@ -25,6 +25,10 @@ pub fn spawn_group(_: &mut Command) -> io::Result<Child> {
 }
 
 pub fn signal_group(_: u32, _: Signal) {}
+
+pub fn is_ended_by(_: ExitStatus, _: Signal) -> bool {
+    false
+}
 
 pub fn thread_cpu_time() -> Duration {
     Duration::ZERO

@@ -23,6 +23,7 @@ use uwasa_sim_engine::world::Setup;
 use uwasa_sim_scenario::{Datacenter, Failure, Nanos, NodeIndex, Servers};
 
 use crate::error::Error;
+use crate::history::Call;
 use crate::journal::{Fact, Journal};
 use crate::plan::Plan;
 use crate::process::{LOG, Process};
@@ -46,6 +47,8 @@ pub(crate) struct Host {
     pub(crate) life: u32,
     /// Its agent runs, and has not been asked to leave or to exit.
     pub(crate) is_live: bool,
+    /// The scenario has sent SIGTERM to its latest process.
+    pub(crate) is_terminated: bool,
     /// When its latest pause ends.
     pub(crate) paused_until: Nanos,
     pub(crate) tags: Tags,
@@ -73,8 +76,10 @@ pub(crate) struct Cluster {
     pub(crate) queries: RefCell<Vec<u32>>,
     /// The server that has last named itself as the leader, and how often one has begun to.
     pub(crate) leader: Cell<(Option<NodeIndex>, u64)>,
-    /// The last number that a client has written.
-    pub(crate) last_value: Cell<u64>,
+    /// The padding of each value that a client has written. The values are numbered from 1.
+    pub(crate) paddings: RefCell<Vec<usize>>,
+    /// The calls on keys, in the order of their starts.
+    pub(crate) calls: RefCell<Vec<Call>>,
     /// By client, the lock under which it works, and its session.
     pub(crate) holders: RefCell<BTreeMap<u32, (u32, String)>>,
     pub(crate) notes: RefCell<Vec<String>>,
@@ -100,7 +105,8 @@ impl Cluster {
             zero: watch::Sender::new(None),
             queries: RefCell::default(),
             leader: Cell::default(),
-            last_value: Cell::default(),
+            paddings: RefCell::default(),
+            calls: RefCell::default(),
             holders: RefCell::default(),
             notes: RefCell::default(),
             exits: RefCell::default(),
@@ -163,6 +169,10 @@ impl Cluster {
     pub(crate) async fn ready(&self, host: NodeIndex) {
         let mut state = self.states[host as usize].subscribe();
         let _never_closed = state.wait_for(|it| it.1).await;
+    }
+
+    pub(crate) fn is_ready(&self, host: NodeIndex) -> bool {
+        self.states[host as usize].borrow().1
     }
 
     /// Whether the agent of a host runs, and has not answered yet.

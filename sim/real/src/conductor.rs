@@ -2,31 +2,36 @@
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use tokio::runtime;
 use tokio::task::LocalSet;
-use uwasa_core::collections::Order as _;
 use uwasa_core::time::{MILLISECOND, SECOND, duration_nanos};
 use uwasa_core::trace::MemberState;
 use uwasa_platform_sandbox::Signal;
-use uwasa_sim_engine::fact::{CommittedEntry, HostState, ServerFact};
+use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_engine::run::runner::Progress;
 use uwasa_sim_scenario::{
-    ActionKind, Datacenter, FaultKind, Nanos, NodeIndex, OnDisk, Role, Start, WorkKind, fault_label,
+    ActionKind, FaultKind, Nanos, NodeIndex, OnDisk, Role, Start, WorkKind, fault_label,
 };
 
 use crate::cluster::{Cluster, sleep};
+use crate::consul::Kept;
 use crate::error::Error;
+use crate::history::{Call, write_edn};
 use crate::journal::{Entry, Fact};
 use crate::plan::Plan;
 use crate::router::Load;
+use crate::schedule::{Step, steps};
 use crate::{consul, lifecycle, serf};
 
+/// A warm cluster gets the longer of these times to form. Its agents start one after the other.
 const FORMING_TIMEOUT: Nanos = 120 * SECOND;
+const FORMING_TIMEOUT_PER_HOST: Nanos = SECOND / 2;
+const HISTORY_FILE: &str = "history.edn";
 /// After a warm cluster has formed, the gossip about its joins drains within this many gossip intervals.
 const SETTLING_INTERVALS: u64 = 25;
 const TICK: Nanos = 20 * MILLISECOND;
@@ -36,22 +41,13 @@ pub(crate) struct Record {
     pub(crate) zero: Instant,
     pub(crate) entries: Vec<Entry>,
     pub(crate) load: Load,
-    /// The writes that the servers had after the run; `None`: nobody could be asked.
-    pub(crate) written: Option<Vec<CommittedEntry>>,
+    /// The calls on keys, and the file that has them.
+    pub(crate) calls: Vec<Call>,
+    pub(crate) history_file: PathBuf,
+    /// What the final repair has shown; `None`: the scenario has no servers.
+    pub(crate) repair: Option<Result<Kept, String>>,
     pub(crate) notes: Vec<String>,
     pub(crate) exits: Vec<String>,
-}
-
-#[derive(Clone, Copy)]
-enum Step {
-    Boot(NodeIndex),
-    Fault(u32),
-    FaultEnd(u32),
-    /// A pause begins and lasts until then, or ends.
-    Phase(u32, Option<Nanos>),
-    Work(u32),
-    /// An action on servers begins or ends.
-    Action(usize, bool),
 }
 
 /// `None`: the run was interrupted.
@@ -73,25 +69,34 @@ pub(crate) fn run(
     let (cluster, lateness) = (Rc::new(Cluster::new(plan, seed, directory)?), Cell::new(0));
     let result = LocalSet::new().block_on(&runtime, async {
         let result = tokio::select! {
-            written = perform(&cluster) => written.map(Some),
+            repair = perform(&cluster) => repair.map(Some),
             error = supervise(&cluster, progress, &lateness) => error.map_or(Ok(None), Err),
         };
         let entries = cluster.journal.take();
         cluster.all().for_each(|host| lifecycle::crash(&cluster, host));
-        result.map(|written| written.map(|it| (it, entries)))
+        result.map(|repair| repair.map(|it| (it, entries)))
     });
     cluster.all().filter_map(|host| cluster.host(host).process.take()).for_each(|it| it.wait());
     let load = cluster.router.stop();
-    let (Some((written, entries)), Some(zero)) = (result?, *cluster.zero.borrow()) else {
+    // The history of a run that was interrupted or has failed is kept too.
+    let (calls, history_file) = (cluster.calls.take(), directory.join(HISTORY_FILE));
+    let save = || {
+        write_edn(&calls, &plan.scenario, &mut io::BufWriter::new(fs::File::create(&history_file)?))
+    };
+    let saved = if calls.is_empty() { Ok(()) } else { save().map_err(Error::file(&history_file)) };
+    let (Some((repair, entries)), Some(zero)) = (result?, *cluster.zero.borrow()) else {
         return Ok(None);
     };
+    saved?;
     progress.add(0, 1);
     let load = Load { lateness: load.lateness.max(lateness.get()), ..load };
     Ok(Some(Record {
         zero,
         entries,
         load,
-        written,
+        calls,
+        history_file,
+        repair,
         notes: cluster.notes.take(),
         exits: cluster.exits.take(),
     }))
@@ -114,7 +119,7 @@ async fn supervise(
     cluster.error.take()
 }
 
-async fn perform(cluster: &Rc<Cluster>) -> Result<Option<Vec<CommittedEntry>>, Error> {
+async fn perform(cluster: &Rc<Cluster>) -> Result<Option<Result<Kept, String>>, Error> {
     let scenario = cluster.scenario();
     let present = Vec::from_iter(cluster.all().filter(|it| !scenario.arrivals.contains_key(it)));
     if matches!(scenario.start, Start::Warm) {
@@ -132,38 +137,78 @@ async fn perform(cluster: &Rc<Cluster>) -> Result<Option<Vec<CommittedEntry>>, E
         if let Step::Work(_) = step {
             resolved.take_step(cluster, at, step)?;
         } else {
-            let due = zero + std::time::Duration::from_nanos(at);
+            let due = zero + Duration::from_nanos(at);
             cluster.journal.dated(due, || resolved.take_step(cluster, at, step))?;
         }
     }
     cluster.sleep_until(scenario.duration).await;
     cluster.router.measure(false);
-    // An agent that never answers ends the run with an error, also if the scenario is shorter than the timeout for that.
-    while cluster.all().any(|it| cluster.is_starting(it)) {
-        tokio::time::sleep(std::time::Duration::from_nanos(TICK)).await;
-    }
-    if !scenario.servers().is_some_and(|it| it.has_writers()) {
-        return Ok(None);
-    }
-    // With a perfect network and all servers, the cluster can tell which writes it has kept.
-    for host in 0..cluster.servers().count {
+    await_starts(cluster).await;
+    let Some(servers) = scenario.servers() else { return Ok(None) };
+    for host in 0..servers.count {
         lifecycle::resume(cluster, host, Nanos::MAX);
-        if !cluster.is_up(host) {
+        // A server that is still shutting down would be gone in a moment.
+        if !cluster.host(host).is_live {
             lifecycle::start(cluster, host, OnDisk::Kept)?;
         }
     }
-    Ok(consul::written(cluster).await)
+    await_starts(cluster).await;
+    // Gossip alone may take minutes to merge the servers again, or may have forgotten them.
+    for host in 1..servers.count {
+        let own = Rc::clone(cluster);
+        cluster
+            .host(host)
+            .agent_tasks
+            .spawn_local(async move { _ = lifecycle::join(&own, host, &[0], false).await });
+    }
+    Ok(Some(consul::recover(cluster).await))
+}
+
+/// An agent that never answers ends the run with an error, also if the scenario is shorter than the timeout for that.
+async fn await_starts(cluster: &Cluster) {
+    while cluster.all().any(|it| cluster.is_starting(it)) {
+        sleep(TICK).await;
+    }
 }
 
 /// Starts the agents of a warm cluster, and waits until they know each other and have nothing more to say.
 async fn form(cluster: &Rc<Cluster>, present: &[NodeIndex]) -> Result<(), Error> {
-    let began = Instant::now();
+    let (timeout, mut obstacle) =
+        (FORMING_TIMEOUT.max(FORMING_TIMEOUT_PER_HOST * present.len() as u64), String::new());
+    // Any request to an agent may hang, so the timeout covers all of them.
+    let Ok(formed) = tokio::time::timeout(
+        Duration::from_nanos(timeout),
+        assemble(cluster, present, &mut obstacle),
+    )
+    .await
+    else {
+        return Err(Error::NotFormed {
+            seconds: timeout / SECOND,
+            what: obstacle,
+            directory: cluster.directory.clone(),
+        });
+    };
+    formed?;
+    let config = &cluster.scenario().config;
+    // The random part puts the faults at any phase of the agents' timers.
+    let phase = cluster.rng().below(duration_nanos(config.probe_interval) + 1);
+    sleep(SETTLING_INTERVALS * duration_nanos(config.gossip_interval) + phase).await;
+    Ok(())
+}
+
+/// Returns when the cluster has formed. Until then, `obstacle` says what it waits for.
+async fn assemble(
+    cluster: &Rc<Cluster>,
+    present: &[NodeIndex],
+    obstacle: &mut String,
+) -> Result<(), Error> {
     for &host in present {
+        *obstacle = format!("{} has not started and joined", cluster.name(host));
         lifecycle::start(cluster, host, OnDisk::None)?;
         cluster.ready(host).await;
         lifecycle::join(cluster, host, &present[..1], false).await;
     }
-    let began = began + began.elapsed();
+    *obstacle = "the agents are slow to answer".into();
     loop {
         let lacks_members =
             |host: &NodeIndex| (cluster.journal.members_seen(*host) as usize) < present.len();
@@ -175,59 +220,14 @@ async fn form(cluster: &Rc<Cluster>, present: &[NodeIndex]) -> Result<(), Error>
             }
             None => None,
         };
-        let Some(what) = what else { break };
-        if duration_nanos(began.elapsed()) > FORMING_TIMEOUT {
-            return Err(Error::NotFormed {
-                seconds: FORMING_TIMEOUT / SECOND,
-                what,
-                directory: cluster.directory.clone(),
-            });
-        }
+        let Some(what) = what else { return Ok(()) };
+        *obstacle = what;
         // Gossip may miss a member, and the next push/pull would take half a minute.
         for host in lagging {
             lifecycle::join(cluster, host, &present[..1], false).await;
         }
         sleep(SECOND / 4).await;
     }
-    let config = &cluster.scenario().config;
-    // The random part puts the faults at any phase of the agents' timers.
-    let phase = cluster.rng().below(duration_nanos(config.probe_interval) + 1);
-    sleep(SETTLING_INTERVALS * duration_nanos(config.gossip_interval) + phase).await;
-    Ok(())
-}
-
-/// All steps in order of time. Those of one instant have the order that they have in the simulator.
-fn steps(scenario: &Datacenter) -> Vec<(Nanos, Step)> {
-    let mut boots = BTreeMap::new();
-    if let Start::Cold { boot, .. } = &scenario.start {
-        boots.extend((0..).zip(boot.iter().copied()));
-    }
-    boots.extend(&scenario.arrivals);
-    let mut steps = Vec::from_iter(boots.into_iter().map(|(host, at)| (at, Step::Boot(host))));
-    for (index, fault) in (0..).zip(&scenario.faults) {
-        steps.push((fault.at, Step::Fault(index)));
-        if let FaultKind::Pause { cycle, .. } = &fault.kind {
-            let (mut at, end) = (fault.at, fault.until.unwrap_or(Nanos::MAX));
-            let (on, off) = cycle.as_ref().map_or((Nanos::MAX, 0), |it| (it.on, it.off));
-            while at < end && at <= scenario.duration {
-                let until = at.saturating_add(on).min(end);
-                steps.extend([
-                    (at, Step::Phase(index, Some(until))),
-                    (until, Step::Phase(index, None)),
-                ]);
-                at = until.saturating_add(off);
-            }
-        }
-        steps.extend(fault.until.map(|until| (until, Step::FaultEnd(index))));
-    }
-    steps.extend((0..).zip(&scenario.workload).map(|(index, it)| (it.at, Step::Work(index))));
-    for (index, it) in scenario.servers().into_iter().flat_map(|it| &it.actions).enumerate() {
-        steps.push((it.at, Step::Action(index, true)));
-        steps.extend(it.until.map(|until| (until, Step::Action(index, false))));
-    }
-    steps.retain(|it| it.0 <= scenario.duration);
-    steps.order_by_key(|it| it.0);
-    steps
 }
 
 /// The faults and actions that have begun, with the hosts that their roles stood for then.
@@ -352,7 +352,9 @@ fn act(cluster: &Rc<Cluster>, index: usize, host: NodeIndex, begins: bool) -> Re
                 host,
                 if leaves { MemberState::Left } else { MemberState::Dead },
             );
-            cluster.host(host).process.iter().for_each(|it| it.signal(Signal::Terminate));
+            let mut it = cluster.host(host);
+            it.is_terminated = true;
+            it.process.iter().for_each(|process| process.signal(Signal::Terminate));
         }
         ActionKind::Terminate if cluster.state(host) == HostState::Off => {}
         ActionKind::Terminate => lifecycle::start(cluster, host, OnDisk::Kept)?,

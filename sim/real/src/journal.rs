@@ -36,6 +36,12 @@ pub(crate) enum Fact {
         name: String,
         audience: NodeSet,
     },
+    /// A query appears in the event stream of its agent.
+    QueryDelivered {
+        ltime: u64,
+        name: String,
+        payload: Vec<u8>,
+    },
     QueryReply {
         query: u32,
         from: String,

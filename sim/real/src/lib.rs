@@ -1,19 +1,25 @@
 //! Runs a scenario on real programs: `sim run --real`. docs/sim/real.md is its manual.
 //!
 //! Each host is a process in a network namespace, and the `router` applies the scenario's network to their packets. The `conductor`
-//! makes the faults and the work in real time. All that happens goes into the `journal`, which `verdict` reads to the simulator's
-//! own oracle and checkers when the run is over.
+//! makes the faults and the work in real time. All that happens goes into the `journal`, and the calls on keys go into the
+//! `history`. When the run is over, `verdict` measures it with the simulator's oracle, and judges it from the outside: by
+//! `history`, `delivery` and `liveness`.
 
 mod cluster;
 mod conductor;
 mod consul;
+mod delivery;
 mod error;
+pub mod history;
 mod journal;
+mod keys_verdict;
 mod lifecycle;
+mod liveness;
 mod plan;
 mod process;
 mod program;
 mod router;
+mod schedule;
 mod serf;
 mod settings;
 mod support;
@@ -31,6 +37,7 @@ use uwasa_sim_engine::run::runner::Progress;
 use uwasa_sim_scenario::Spec;
 use uwasa_sim_scenario::config_files::Configured;
 
+use liveness::Twin;
 use plan::Plan;
 use program::Program;
 
@@ -79,6 +86,11 @@ impl RealScenario for Prepared {
         progress: &Progress,
     ) -> Result<Option<(PoolRun, Conditions)>, Box<dyn Error>> {
         let record = conductor::run(&self.plan, seed, directory, progress)?;
-        Ok(record.map(|record| verdict::judge(&self.plan.scenario, seed, record, self.plugin)))
+        let twin = Twin {
+            spec: &self.plan.simulated(),
+            plugin: self.plugin,
+            is_stopped: &|| progress.stopped(),
+        };
+        Ok(record.and_then(|record| verdict::judge(&self.plan.scenario, seed, record, twin)))
     }
 }

@@ -4,13 +4,17 @@ use std::fs::{self, File};
 use std::io;
 use std::net::IpAddr;
 use std::path::Path;
+use std::process::ExitStatus;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use serde_json::json;
-use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_core::snapshot::Restored;
+use uwasa_core::time::{MILLISECOND, SECOND, duration_nanos};
 use uwasa_core::trace::MemberState;
-use uwasa_platform_sandbox::{Network, Signal};
+use uwasa_platform_sandbox::{Network, Signal, is_ended_by};
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, OnDisk, Start};
@@ -24,6 +28,8 @@ use crate::{consul, serf, settings};
 /// How long an agent may take to answer after its start, not counting pauses.
 const START_TIMEOUT: Nanos = 60 * SECOND;
 const START_POLL: Nanos = 10 * MILLISECOND;
+/// An agent may accept a connection and never answer on it.
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Without a start plan, an agent joins this many hosts that are up, and tries again after this time.
 const REJOIN_LIMIT: u32 = 3;
 const REJOIN_RETRY: Nanos = 5 * SECOND;
@@ -37,7 +43,7 @@ pub(crate) fn start(cluster: &Rc<Cluster>, host: NodeIndex, snapshot: OnDisk) ->
     }
     let was_off = cluster.state(host) == HostState::Off;
     let network = power_on(cluster, host)?;
-    let life = cluster.host(host).life + 1;
+    let (life, remembers) = (cluster.host(host).life + 1, Arc::new(AtomicBool::new(false)));
     let launch = Launch {
         program: cluster.plan.program(host).path.clone(),
         directory: cluster.directory_of(host),
@@ -45,7 +51,7 @@ pub(crate) fn start(cluster: &Rc<Cluster>, host: NodeIndex, snapshot: OnDisk) ->
         id: (host, life),
         journal: Arc::clone(&cluster.journal),
         hosts: Arc::clone(&cluster.names),
-        prepare: files(cluster, host, snapshot),
+        prepare: files(cluster, host, snapshot, Arc::clone(&remembers)),
     };
     cluster.router.hold(host);
     cluster.journal.add(host, Fact::Started { life });
@@ -55,13 +61,10 @@ pub(crate) fn start(cluster: &Rc<Cluster>, host: NodeIndex, snapshot: OnDisk) ->
         Process::start(launch, before).map_err(Error::system("start a thread"))?;
     let mut it = cluster.host(host);
     (it.process, it.life, it.is_live, it.paused_until) = (Some(process), life, true, 0);
+    it.is_terminated = false;
     it.tags.clone_from(&cluster.scenario().nodes[host as usize].tags);
     it.agent_tasks.spawn_local(await_exit(Rc::clone(cluster), host, exit));
-    it.agent_tasks.spawn_local(attend(
-        Rc::clone(cluster),
-        host,
-        life > 1 && snapshot != OnDisk::None,
-    ));
+    it.agent_tasks.spawn_local(attend(Rc::clone(cluster), host, remembers));
     drop(it);
     if was_off && cluster.scenario().servers().is_some() {
         consul::start_applications(cluster, host)?;
@@ -94,10 +97,13 @@ fn own_seeds(cluster: &Cluster, host: NodeIndex) -> Option<(Vec<NodeIndex>, Nano
     Some((seeds.iter().copied().filter(is_wanted).collect(), *retry))
 }
 
+/// Returns the function that writes the files of an agent. It sets `remembers` if the snapshot has members for the agent to rejoin,
+/// which it does not after a leave.
 fn files(
     cluster: &Cluster,
     host: NodeIndex,
     snapshot: OnDisk,
+    remembers: Arc<AtomicBool>,
 ) -> Box<dyn FnOnce() -> io::Result<()> + Send> {
     let (directory, config) = (cluster.directory_of(host), &cluster.scenario().config);
     let mut file = cluster.plan.settings[host as usize].clone();
@@ -112,16 +118,21 @@ fn files(
         if cluster.scenario().servers().is_some() { CONSUL_SNAPSHOT } else { settings::SNAPSHOT };
     let (snapshot, random) =
         (if config.snapshot { snapshot } else { OnDisk::None }, cluster.rng().next_u64());
+    let (own_name, rejoins) = (cluster.name(host).to_owned(), config.rejoin_after_leave);
     Box::new(move || {
         fs::create_dir_all(&directory)?;
         fs::write(directory.join(CONFIG), format!("{file:#}\n"))?;
         keyring
             .iter()
             .try_for_each(|it| fs::write(directory.join(settings::KEYRING), it.to_string()))?;
-        match damage(&directory.join(name), snapshot, random) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            result => result,
-        }
+        let path = directory.join(name);
+        let bytes = match damage(&path, snapshot, random).and_then(|()| fs::read(&path)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            result => result?,
+        };
+        let has_seeds = Restored::read(&bytes, rejoins).seeds(&own_name).next().is_some();
+        remembers.store(has_seeds, Ordering::Release);
+        Ok(())
     })
 }
 
@@ -206,47 +217,54 @@ async fn await_exit(cluster: Rc<Cluster>, host: NodeIndex, exit: Exit) {
         // Its thread has panicked, which the end of the run reports.
         Err(_) => return,
     };
-    let is_live = cluster.host(host).is_live;
-    if is_live && cluster.host(host).life == 1 && cluster.journal.members_seen(host) <= 1 {
+    let (is_live, is_terminated, life) = {
+        let it = cluster.host(host);
+        (it.is_live, it.is_terminated, it.life)
+    };
+    // There is nothing to judge if the cluster cannot form, or if an agent refuses its configuration.
+    let has_refused = life == 1 && !cluster.is_ready(host) && status.code().is_some();
+    if is_live && (has_refused || cluster.zero.borrow().is_none()) {
         return cluster
             .fail(cluster.agent_error(host, format!("has exited at its start ({status})")));
     }
-    if is_live {
+    if is_live || !is_orderly(status, is_terminated) {
         let (at, name, log) =
             (nanos_text(cluster.now()), cluster.name(host), cluster.directory_of(host).join(LOG));
-        let text = format!(
-            "at {at} the agent of {name} exited by itself ({status}): see {}",
-            log.display()
-        );
-        cluster.exits.borrow_mut().push(text);
+        let what = if is_live { "exited by itself" } else { "crashed while it shut down" };
+        cluster
+            .exits
+            .borrow_mut()
+            .push(format!("at {at} the agent of {name} {what} ({status}): see {}", log.display()));
+    }
+    if is_live {
         depart(&cluster, host, MemberState::Dead);
     }
     stop(&cluster, host, HostState::Down);
 }
 
+/// Whether this is a proper end for an agent that the scenario has asked to leave or has sent SIGTERM.
+///
+/// Serf and Consul exit with 1 if they stop without a graceful leave. A panic has the status 2 in Go and 101 in Rust.
+fn is_orderly(status: ExitStatus, is_terminated: bool) -> bool {
+    matches!(status.code(), Some(0 | 1)) || is_terminated && is_ended_by(status, Signal::Terminate)
+}
+
 /// Waits until the agent answers, and then follows it and lets it join.
-async fn attend(cluster: Rc<Cluster>, host: NodeIndex, has_snapshot: bool) {
-    let is_consul = cluster.scenario().servers().is_some();
-    for _ in 0..START_TIMEOUT / START_POLL {
+async fn attend(cluster: Rc<Cluster>, host: NodeIndex, remembers: Arc<AtomicBool>) {
+    let mut waited = 0;
+    while waited < START_TIMEOUT {
         cluster.unpaused(host).await;
+        let began = Instant::now();
         // Its log must name it as a member, or the run would see no member events.
-        let answers = cluster.journal.members_seen(host) > 0
-            && if is_consul {
-                consul::attach(&cluster, host).await
-            } else {
-                serf::attach(&cluster, host).await.is_ok()
-            };
-        if answers {
+        if cluster.journal.members_seen(host) > 0
+            && tokio::time::timeout(ATTACH_TIMEOUT, attach(&cluster, host)).await == Ok(true)
+        {
             cluster.router.release(host);
             cluster.set_ready(host);
-            return join_by_plan(
-                &cluster,
-                host,
-                has_snapshot && cluster.scenario().config.snapshot,
-            )
-            .await;
+            return join_by_plan(&cluster, host, remembers.load(Ordering::Acquire)).await;
         }
         sleep(START_POLL).await;
+        waited += duration_nanos(began.elapsed());
     }
     let lacks = if cluster.journal.members_seen(host) == 0 {
         "logged `EventMemberJoin`"
@@ -258,7 +276,16 @@ async fn attend(cluster: Rc<Cluster>, host: NodeIndex, has_snapshot: bool) {
     );
 }
 
-async fn join_by_plan(cluster: &Rc<Cluster>, host: NodeIndex, has_snapshot: bool) {
+async fn attach(cluster: &Rc<Cluster>, host: NodeIndex) -> bool {
+    if cluster.scenario().servers().is_some() {
+        consul::attach(cluster, host).await
+    } else {
+        serf::attach(cluster, host).await.is_ok()
+    }
+}
+
+/// `remembers`: the agent rejoins the members in its snapshot by itself, and gets some time for that.
+async fn join_by_plan(cluster: &Rc<Cluster>, host: NodeIndex, remembers: bool) {
     let scenario = cluster.scenario();
     // The conductor forms a warm cluster.
     if cluster.zero.borrow().is_none()
@@ -268,13 +295,11 @@ async fn join_by_plan(cluster: &Rc<Cluster>, host: NodeIndex, has_snapshot: bool
         return;
     }
     let (wait, retry) = match scenario.start {
-        Start::Warm => (if has_snapshot { REJOIN_RETRY } else { 0 }, REJOIN_RETRY),
+        Start::Warm => (if remembers { REJOIN_RETRY } else { 0 }, REJOIN_RETRY),
         Start::Cold { join_after, retry, .. } => (join_after, retry),
     };
     sleep(wait).await;
-    if matches!(scenario.start, Start::Warm)
-        && has_snapshot
-        && cluster.journal.members_seen(host) > 1
+    if matches!(scenario.start, Start::Warm) && remembers && cluster.journal.members_seen(host) > 1
     {
         return;
     }

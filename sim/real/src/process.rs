@@ -1,4 +1,4 @@
-//! The process of one agent. A thread of its own starts it, copies its log, and waits for its end.
+//! The process of one agent. A thread of its own starts it and waits for its end, and a second one copies its log.
 //!
 //! Member events are read from the log, because an agent holds those of its event stream back for up to 3 s to coalesce them.
 
@@ -102,7 +102,7 @@ fn run(launch: Launch, stage: &Mutex<Stage>) -> io::Result<ExitStatus> {
         }
     }
     let (mut output, mut line) = (BufReader::new(output), Vec::new());
-    let mut copy = || -> io::Result<()> {
+    let mut copy = move || -> io::Result<()> {
         while output.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)? > 0 {
             if let Some((member, status)) = member_event(&String::from_utf8_lossy(&line), &hosts) {
                 journal.add_member(id, member, status);
@@ -112,8 +112,19 @@ fn run(launch: Launch, stage: &Mutex<Stage>) -> io::Result<ExitStatus> {
         }
         Ok(())
     };
-    let copied = copy().inspect_err(|_| signal_group(group, Signal::Kill));
+    let kill = move || signal_group(group, Signal::Kill);
+    let copier = std::thread::Builder::new()
+        .name("log".into())
+        .spawn(move || copy().inspect_err(|_| kill()));
+    let copier = copier.inspect_err(|_| kill());
     let status = child.wait();
+    // A child of the agent may hold the pipe open, which must not hide a crash. After a success, that child may be the agent itself.
+    if !status.as_ref().is_ok_and(ExitStatus::success) {
+        kill();
+    }
+    let copied = copier?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    // What is left of the group would hold ports that the next agent needs.
+    kill();
     copied.and(status)
 }
 

@@ -1,22 +1,24 @@
-//! Reads the record of a run to the simulator's oracle and checkers.
+//! Judges the record of a run: runs the checks, and reads the journal to the simulator's oracle for the metrics and expectations.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Instant;
 
 use bytes::Bytes;
 use uwasa_core::event::UserEvent;
 use uwasa_core::time::{MILLISECOND, duration_nanos};
-use uwasa_core::trace::{EventPath, Trace};
+use uwasa_core::trace::{EventPath, MemberStatus, Trace};
 use uwasa_sim_base::seconds;
-use uwasa_sim_engine::fact::{GroundTruth, HostState, ServerFact};
+use uwasa_sim_engine::fact::{GroundTruth, Health, HostState, ServerFact};
 use uwasa_sim_engine::net::Power;
 use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::real::Conditions;
 use uwasa_sim_engine::run::judge::Judge;
-use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Start};
 
 use crate::conductor::Record;
 use crate::journal::{Entry, Fact};
+use crate::liveness::{self, Twin};
+use crate::{delivery, keys_verdict};
 
 /// No machine is more punctual than this under a burst of work.
 const LATENESS_TOLERATED: Nanos = 50 * MILLISECOND;
@@ -28,35 +30,77 @@ fn id_of(event: &UserEvent) -> EventId {
     (event.ltime, event.name.clone(), event.payload.clone())
 }
 
+/// `None`: the user has interrupted the command.
 pub(crate) fn judge(
     scenario: &Datacenter,
     seed: u64,
-    mut record: Record,
-    plugin: &dyn Plugin,
-) -> (PoolRun, Conditions) {
-    let is_judged = |name: &str| {
-        matches!(name, "linearizable" | "one_holder")
-            || name == "acknowledged" && record.written.is_some()
+    record: Record,
+    twin: Twin<'_>,
+) -> Option<(PoolRun, Conditions)> {
+    let Record { zero, entries, load, calls, history_file, repair, mut notes, exits } = record;
+    let facts = || {
+        entries.iter().map(|(at, host, fact)| {
+            (duration_nanos(at.saturating_duration_since(zero)), *host, fact)
+        })
     };
-    let checkers = plugin.checkers(scenario, &|name| is_judged(name) && scenario.checks(name));
-    let mut judge = Judge::new(scenario, seed, checkers);
-    if let Some(servers) = scenario.servers() {
-        (0..servers.count).for_each(|host| judge.observe_server(host, &ServerFact::InCluster(1)));
-        record
-            .written
-            .iter()
-            .flatten()
-            .for_each(|entry| judge.check(0, &ServerFact::Agreed(*entry)));
-        if servers.has_writers() && record.written.is_none() {
-            record.notes.push("`acknowledged` is not checked, because no server answered a consistent read after the run.".into());
+    let recovery = repair.as_ref().map(|it| it.as_ref().map(drop).map_err(String::as_str));
+    let liveness = liveness::check(scenario, facts(), recovery, load.lateness, twin)?;
+    let mut findings = Vec::from_iter(liveness.findings);
+    notes.extend(liveness.notes);
+    let (mut history, mut undecided) = (None, None);
+    if let Some(repair) = &repair {
+        let kept = repair.as_ref().map(|it| keys_verdict::acknowledged(scenario, &calls, it));
+        findings.push(("acknowledged", kept.unwrap_or_default()));
+        if scenario.checks("linearizable") {
+            let it = keys_verdict::linearizable(scenario, &calls, history_file);
+            findings.push(("linearizable", it.finding));
+            (history, undecided) = (it.history, it.undecided);
         }
+    } else {
+        findings.push((
+            "delivery",
+            delivery::check(scenario, facts(), load.totals.datagrams_damaged > 0),
+        ));
+    }
+    findings.retain(|it| scenario.checks(it.0));
+    let limit = lateness_limit(scenario);
+    let busy = (load.lateness > limit).then(|| {
+        let [lateness, limit] = [load.lateness, limit].map(|it| it / MILLISECOND);
+        format!("in seed {seed} the runner was {lateness} ms late, and the limit is {limit} ms: stop other work, or use fewer nodes")
+    });
+    let undecided = undecided.map(|key| {
+        format!("in seed {seed} the search for an order of the calls on key {key} has reached its limit: use fewer clients for each key")
+    });
+    let conditions = Conditions {
+        seed,
+        lateness_s: seconds(load.lateness),
+        router_cpu: load.cpu,
+        is_busy: busy.is_some(),
+        inconclusive: busy.or(undecided),
+        exits,
+        history,
+    };
+    let checkers =
+        twin.plugin.checkers(scenario, &|name| name == "one_holder" && scenario.checks(name));
+    let judge = read_journal(Judge::new(scenario, seed, checkers), scenario, zero, &entries);
+    Some((judge.finish(load.totals, notes, findings), conditions))
+}
+
+fn read_journal<'a>(
+    mut judge: Judge<'a>,
+    scenario: &'a Datacenter,
+    zero: Instant,
+    entries: &[Entry],
+) -> Judge<'a> {
+    for host in 0..scenario.servers().map_or(0, |it| it.count) {
+        judge.observe_server(host, &ServerFact::InCluster(1));
     }
     if matches!(scenario.start, Start::Warm) {
         judge.start_warm();
     }
-    let mut reader = Reader { judge, unsent: senders(&record.entries), sent: BTreeSet::new() };
-    for (at, host, fact) in &record.entries {
-        match at.checked_duration_since(record.zero).map(duration_nanos) {
+    let mut reader = Reader { judge, scenario, unsent: senders(entries), sent: BTreeSet::new() };
+    for (at, host, fact) in entries {
+        match at.checked_duration_since(zero).map(duration_nanos) {
             Some(at) if at > scenario.duration => break,
             Some(at) => reader.judge.advance(at),
             // Of the forming of a warm cluster, only the state of its servers and services is left at time zero.
@@ -65,22 +109,7 @@ pub(crate) fn judge(
         }
         reader.read(*host, fact);
     }
-    // The list of writes came from a leader.
-    reader.judge.check(0, &ServerFact::Leads { term: u64::MAX });
-    let Record { load, notes, exits, .. } = record;
-    let limit = lateness_limit(scenario);
-    let inconclusive = (load.lateness > limit).then(|| {
-        let [lateness, limit] = [load.lateness, limit].map(|it| it / MILLISECOND);
-        format!("in seed {seed} the runner was {lateness} ms late, and the limit is {limit} ms: stop other work, or use fewer nodes")
-    });
-    let conditions = Conditions {
-        seed,
-        lateness_s: seconds(load.lateness),
-        router_cpu: load.cpu,
-        inconclusive,
-        exits,
-    };
-    (reader.judge.finish(load.totals, notes), conditions)
+    reader.judge
 }
 
 /// A delay of half a probe timeout or half an election timeout begins to change what the agents decide.
@@ -109,6 +138,7 @@ fn senders(entries: &[Entry]) -> BTreeMap<EventId, Vec<(u32, NodeIndex)>> {
 
 struct Reader<'a> {
     judge: Judge<'a>,
+    scenario: &'a Datacenter,
     /// The events that no host has delivered yet.
     unsent: BTreeMap<EventId, Vec<(u32, NodeIndex)>>,
     /// The senders' own deliveries that the oracle has been told of ahead of their entries.
@@ -129,7 +159,10 @@ impl Reader<'_> {
             Fact::Disturbed => judge.announce(GroundTruth::Disturbed),
             Fact::FaultBegan(index, kind) => judge.begin_fault(*index, kind),
             &Fact::FaultEnded(index) => judge.end_fault(index),
-            &Fact::Member(member, status) => judge.observe_member(node, member, status),
+            &Fact::Member(member, status) => {
+                judge.observe_member(node, member, status);
+                self.follow_catalog(node, member, status);
+            }
             Fact::EventIssued { name, .. } => {
                 judge.observe(GroundTruth::EventIssued { from: node, name })
             }
@@ -142,6 +175,7 @@ impl Reader<'_> {
                     audience: audience.clone(),
                 });
             }
+            Fact::QueryDelivered { .. } => {}
             &Fact::QueryReply { query, ref from, is_ack } => {
                 judge.observe(GroundTruth::QuerySubmitted { query, op: query.into() });
                 judge.observe(GroundTruth::QueryReply { op: query.into(), from, is_ack });
@@ -151,6 +185,28 @@ impl Reader<'_> {
             }
             Fact::Server(fact) => judge.observe_server(node, fact),
             &Fact::Traffic { bytes, datagrams } => judge.count_traffic(bytes, datagrams),
+        }
+    }
+
+    /// The runner does not see the catalog, but the catalog follows the servers' gossip: a member that has left or was reaped is
+    /// deregistered with its instances, and a failed one stays.
+    fn follow_catalog(
+        &mut self,
+        observer: NodeIndex,
+        host: NodeIndex,
+        status: Option<MemberStatus>,
+    ) {
+        let Some(servers) = self.scenario.servers().filter(|it| observer < it.count) else {
+            return;
+        };
+        let health = match status {
+            Some(MemberStatus::Alive) => Some(Health::Passing),
+            Some(MemberStatus::Left) | None => None,
+            // A server that has missed a leave reports a failure, which registers nothing again.
+            Some(MemberStatus::Failed | MemberStatus::Leaving) => return,
+        };
+        for (service, _) in (0..).zip(&servers.services).filter(|(_, it)| it.on.contains(&host)) {
+            self.judge.observe_server(observer, &ServerFact::Listed { service, host, health });
         }
     }
 
@@ -179,18 +235,16 @@ impl Reader<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
-    use uwasa_core::trace::MemberStatus;
-    use uwasa_sim_engine::check::Standing;
-    use uwasa_sim_engine::fact::{Answered, CommittedEntry, KvOperation};
-    use uwasa_sim_scenario::Spec;
+    use uwasa_sim_engine::fact::{CallResult, Lookup};
+    use uwasa_sim_scenario::{LookupKind, Spec};
     use uwasa_sim_servers::ServerPlugin;
 
     use super::*;
     use crate::router::Load;
 
-    /// Judges facts with their times in milliseconds. The servers have kept write 1 at index 5.
+    /// Judges facts with their times in milliseconds.
     fn verdict(
         text: &str,
         facts: &[(u64, NodeIndex, Fact)],
@@ -204,16 +258,18 @@ mod tests {
             .iter()
             .map(|(at, host, fact)| (zero + Duration::from_millis(*at), *host, fact.clone()));
         let load = Load { lateness, cpu: 0.0, totals: Default::default() };
-        let written = Some(vec![CommittedEntry { index: 5, term: 0, hash: 1, value: Some(1) }]);
         let record = Record {
             zero,
             entries: entries.collect(),
             load,
-            written,
+            calls: Vec::new(),
+            history_file: "history.edn".into(),
+            repair: None,
             notes: Vec::new(),
             exits: Vec::new(),
         };
-        judge(spec.root(), 1, record, &ServerPlugin)
+        let twin = Twin { spec: &spec, plugin: &ServerPlugin, is_stopped: &|| false };
+        judge(spec.root(), 1, record, twin).expect("nothing interrupts it")
     }
 
     #[test]
@@ -250,24 +306,33 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_the_servers_lack_after_the_run_is_lost_even_if_it_was_the_last() {
-        let standing = |index, value| {
-            let write = ServerFact::Answered(Answered {
-                began: 0,
-                key: 0,
-                index,
-                value,
-                deed: KvOperation::Put,
-            });
-            let run = verdict(
-                "servers = 1\nwork = [{ at = '0s', put = 'a' }]",
-                &[(19_999, 1, Fact::Server(write))],
-                0,
-            )
-            .0;
-            run.result.invariants.iter().find(|it| it.name == "acknowledged").map(|it| it.standing)
+    fn the_instance_of_an_agent_that_has_left_is_not_withheld_but_that_of_a_failed_one_is() {
+        let text = "servers = 1\nservice = [{ name = 'web', on = 'host3' }]\nwork = [{ at = '0s', dns = 'web', from = 'host2' }]
+            expect = [{ dns_withheld = { at_most = '1s' } }]";
+        let is_met = |status| {
+            let empty_answer = |at| {
+                let lookup = Lookup::new(
+                    0,
+                    0,
+                    LookupKind::Dns,
+                    at * MILLISECOND,
+                    CallResult::Ok,
+                    Vec::new(),
+                    false,
+                );
+                (at, 1, Fact::Server(ServerFact::Lookup(lookup)))
+            };
+            let facts = [
+                (0, 1, Fact::Server(ServerFact::Host(HostState::Up))),
+                (0, 2, Fact::Server(ServerFact::Instance { service: 0, health: Health::Passing })),
+                (1_000, 2, Fact::Server(ServerFact::Host(HostState::Down))),
+                (2_000, 0, Fact::Member(2, Some(status))),
+                empty_answer(3_000),
+                empty_answer(9_000),
+            ];
+            verdict(text, &facts, 0).0.result.verdicts[0].held
         };
-        assert_eq!([standing(5, 1), standing(6, 2)], [Some(Standing::Pass), Some(Standing::Fail)]);
+        assert_eq!([MemberStatus::Left, MemberStatus::Failed].map(is_met), [true, false]);
     }
 
     #[test]

@@ -160,8 +160,10 @@ pub(super) fn verdict(page: &mut Page, root: &PoolSummary<'_>, datacenters: &[Po
         (counted(expects.len(), "expectation"), counted(broken.len(), "invariant"));
     let has_exits = root.real.as_ref().is_some_and(|it| it.exits().next().is_some());
     let (class, text) = match outcome.met {
-        _ if root.is_inconclusive() => ("none", "INCONCLUSIVE: the machine was too busy".into()),
-        false if has_exits => ("miss", "FAIL: an agent has exited by itself".into()),
+        _ if root.is_inconclusive() => {
+            ("none", format!("INCONCLUSIVE: {}", root.inconclusive_cause().unwrap_or_default()))
+        }
+        false if has_exits => ("miss", "FAIL: an agent has crashed or exited by itself".into()),
         false if broken.is_empty() => ("miss", format!("MISS: {missed} of {all} not met")),
         false if scenario.is_wan => ("miss", format!("FAIL: violated {}", broken.join(", "))),
         false if outcome.has_application() => {
@@ -173,7 +175,8 @@ pub(super) fn verdict(page: &mut Page, root: &PoolSummary<'_>, datacenters: &[Po
         true => ("none", "This scenario has no expectations; it only measures.".into()),
     };
     page.raw("<header>\n");
-    page.element("h1", if scenario.title.is_empty() { &scenario.name } else { &scenario.title });
+    let title = if scenario.title.is_empty() { &scenario.name } else { &scenario.title };
+    page.element("h1", &super::real::headline(root.real.as_ref(), title));
     page.raw("<p class=\"status\">");
     page.element(&format!("span class=\"verdict {class}\""), &text);
 }

@@ -24,6 +24,7 @@ pub(super) fn page(
         if first.len() > 1 { first::TABS } else { "" },
         zones::measured(pool).map_or("", |_| zones::STYLE),
         recorded.map_or("", |_| see::STYLE),
+        pool.real.as_ref().map_or("", real::style),
         if split_checks::splits(pool).is_empty() { "" } else { split_checks::page::STYLE },
     ];
     let kind = if pool.real.is_some() { "report of a real run" } else { "simulation report" };

@@ -96,8 +96,15 @@ impl Suite {
         cases.extend(
             exits.map(|it| ("agents keep running".to_owned(), Verdict::Failed(it.clone()))),
         );
-        if summary.root().is_inconclusive() {
-            cases = vec![("run".into(), Verdict::Error("inconclusive: the machine was too busy"))];
+        if let Some(real) =
+            summary.root().real.as_ref().filter(|_| summary.root().is_inconclusive())
+        {
+            let text = if real.is_busy() {
+                "inconclusive: the machine was too busy"
+            } else {
+                "inconclusive: the check of the history gave up"
+            };
+            cases = vec![("run".into(), Verdict::Error(text))];
         }
         Self { name: outcome.scenario.clone(), seconds: outcome.timing.wall_s, cases }
     }

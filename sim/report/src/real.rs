@@ -1,11 +1,14 @@
 //! Real runs beside the simulated seeds: the table of figures, and the lines and the section that show it.
 
+mod anomaly;
+
 use uwasa_sim_base::{counted, thousands};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::Unit;
 use uwasa_sim_engine::results::real::{Comparison, RealRuns};
 
 use super::markup::Page;
+pub(super) use anomaly::style;
 
 fn value(value: f64, unit: Unit) -> String {
     if value.is_finite() {
@@ -36,7 +39,27 @@ fn punctuality(real: &RealRuns) -> String {
 /// What has made the runs fail or inconclusive, apart from expectations and invariants.
 pub(super) fn problems(real: &RealRuns) -> Vec<String> {
     let exits = real.exits().map(|it| format!("  FAIL  {it}"));
-    exits.chain(real.inconclusive().map(|it| format!("  BUSY  {it}"))).collect()
+    let open = real.runs.iter().find_map(|it| {
+        let word = if it.is_busy { "BUSY" } else { "OPEN" };
+        Some(format!("  {word}  {}", it.inconclusive.as_ref()?))
+    });
+    exits.chain(open).collect()
+}
+
+/// The title of the page, which must not pass a real run off as a simulation.
+pub(super) fn headline(real: Option<&RealRuns>, title: &str) -> String {
+    real.map_or_else(
+        || title.to_owned(),
+        |it| format!("Real run on {}: {title}", it.programs.join(" and ")),
+    )
+}
+
+/// For each run, where its history is and how long the check took.
+fn histories(real: &RealRuns) -> impl Iterator<Item = String> {
+    real.runs.iter().filter_map(|it| it.history.as_ref()).map(|it| {
+        let (calls, file) = (counted(it.calls, "call"), it.file.display());
+        format!("The history of {calls} was checked in {:.3} s, and is in {file}", it.check_s)
+    })
 }
 
 /// The comparison for the terminal.
@@ -52,12 +75,15 @@ pub(super) fn lines(real: &RealRuns) -> Vec<String> {
             .trim_end()
             .to_owned()
     };
-    let table = [String::new()].into_iter().chain(rows.iter().map(line));
-    table.chain([format!("  {}", punctuality(real)), String::new()]).collect()
+    let table =
+        anomaly::lines(real).into_iter().chain([String::new()]).chain(rows.iter().map(line));
+    let remarks = [punctuality(real)].into_iter().chain(histories(real));
+    table.chain(remarks.map(|it| format!("  {it}"))).chain([String::new()]).collect()
 }
 
 /// The section of the page. `charts` draw the real runs over the simulated band.
 pub(super) fn section(page: &mut Page, pool: &PoolSummary<'_>, real: &RealRuns, charts: &[&str]) {
+    anomaly::section(page, real);
     let inside = real.figures.iter().filter(|it| it.inside).count();
     let gist =
         format!("{inside} of {} inside the simulated band", counted(real.figures.len(), "figure"));
@@ -69,6 +95,7 @@ pub(super) fn section(page: &mut Page, pool: &PoolSummary<'_>, real: &RealRuns, 
         let programs = real.programs.join(" and ");
         page.element("p", &format!("{runs} of {programs}, and {seeds}. {}", punctuality(real)));
         problems(real).iter().for_each(|it| page.element("p", it.trim()));
+        histories(real).for_each(|it| page.element("p", &it));
         let head = [
             "Figure",
             "#real, median",

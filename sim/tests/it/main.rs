@@ -8,6 +8,7 @@ mod answers;
 mod api_clients;
 mod arrivals;
 mod audit;
+mod black_box;
 #[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod browser;
 mod ci;

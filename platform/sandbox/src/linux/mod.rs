@@ -5,4 +5,4 @@ mod network;
 mod process;
 
 pub use network::{Cable, Network, Poller};
-pub use process::{isolate, signal_group, spawn_group, thread_cpu_time};
+pub use process::{is_ended_by, isolate, signal_group, spawn_group, thread_cpu_time};

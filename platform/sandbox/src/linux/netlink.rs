@@ -1,11 +1,11 @@
-//! The two requests to the kernel that the TUN library does not make. Their layouts are those of rtnetlink(7).
+//! The requests to the kernel that the TUN library does not make. Their layouts are those of rtnetlink(7).
 
 use std::io;
 use std::os::fd::AsRawFd as _;
 
 use nix::libc::{
-    IFF_UP, NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST, RT_SCOPE_LINK, RT_TABLE_MAIN, RTA_METRICS,
-    RTA_OIF, RTM_NEWLINK, RTM_NEWROUTE, RTN_UNICAST, RTPROT_BOOT,
+    IFF_UP, IFLA_TXQLEN, NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST, RT_SCOPE_LINK, RT_TABLE_MAIN,
+    RTA_METRICS, RTA_OIF, RTM_NEWLINK, RTM_NEWROUTE, RTN_UNICAST, RTPROT_BOOT,
 };
 use nix::sys::socket::{
     AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, socket,
@@ -21,6 +21,12 @@ pub(super) fn set_up(interface: u32) -> io::Result<()> {
     let up = IFF_UP.cast_unsigned();
     // The family and the type, the index, the flags, and which flags change.
     request(RTM_NEWLINK, 0, &[0, interface, up, up].map(u32::to_ne_bytes).concat())
+}
+
+/// The ioctl for this needs the machine's root user, whereas netlink also accepts the root of a user namespace.
+pub(super) fn set_queue_length(interface: u32, packets: u32) -> io::Result<()> {
+    let link = [0, interface, 0, 0].map(u32::to_ne_bytes).concat();
+    request(RTM_NEWLINK, 0, &[link, attribute(IFLA_TXQLEN, &packets.to_ne_bytes())].concat())
 }
 
 pub(super) fn add_default_route(interface: u32) -> io::Result<()> {

@@ -38,10 +38,12 @@ impl Network {
             unshare(CloneFlags::CLONE_NEWNET)?;
             // With the largest MTU no datagram is fragmented. The route keeps TCP's segments at their usual size.
             let device = DeviceBuilder::new().name(DEVICE).ipv4(address, 32, None).mtu(u16::MAX);
-            let device = device.with(|it| _ = it.tx_queue_len(QUEUE)).build_sync()?;
+            let device = device.build_sync()?;
             device.set_nonblocking(true)?;
             netlink::set_up(if_nametoindex("lo")?)?;
-            netlink::add_default_route(if_nametoindex(DEVICE)?)?;
+            let interface = if_nametoindex(DEVICE)?;
+            netlink::set_queue_length(interface, QUEUE)?;
+            netlink::add_default_route(interface)?;
             Ok((Self(File::open("/proc/thread-self/ns/net")?), Cable(device)))
         };
         // The caller's thread stays in its namespace.

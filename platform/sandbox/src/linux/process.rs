@@ -2,7 +2,7 @@
 //! all its descendants.
 
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::process::{self, Child, Command};
+use std::process::{self, Child, Command, ExitStatus};
 use std::time::Duration;
 use std::{env, fs, io};
 
@@ -19,6 +19,12 @@ use crate::{Error, Signal};
 
 /// Tells the second process the id of the first, as `/proc` shows it.
 const PARENT: &str = "UWASA_SANDBOX_PARENT";
+/// The kernel settings that deny user namespaces to ordinary users: the name, the value that denies them, and one that allows them.
+const RESTRICTIONS: [(&str, &str, &str); 3] = [
+    ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
+    ("kernel.unprivileged_userns_clone", "0", "1"),
+    ("user.max_user_namespaces", "0", "10000"),
+];
 
 /// Runs this command line again in new PID and network namespaces. It must be called before any thread starts.
 ///
@@ -35,8 +41,21 @@ pub fn isolate() -> Result<Option<u8>, Error> {
         return Ok(is_orphan.then_some(1));
     }
     fs::File::options().read(true).write(true).open("/dev/net/tun").map_err(Error::Tun)?;
-    enter_namespaces().map_err(Error::Namespaces)?;
+    // A new user namespace has settings of its own, so those of the machine are read first.
+    let restriction = restriction();
+    enter_namespaces().map_err(|source| match restriction {
+        Some((setting, value, allowing)) => Error::Restricted { source, setting, value, allowing },
+        None => Error::Namespaces(source),
+    })?;
     run_again().map(Some).map_err(Error::Restart)
+}
+
+/// The first of [`RESTRICTIONS`] that is in force.
+fn restriction() -> Option<(&'static str, &'static str, &'static str)> {
+    RESTRICTIONS.into_iter().find(|(setting, denying, _)| {
+        let file = format!("/proc/sys/{}", setting.replace('.', "/"));
+        fs::read_to_string(file).is_ok_and(|it| it.trim() == *denying)
+    })
 }
 
 fn status_field(name: &str) -> io::Result<String> {
@@ -86,13 +105,22 @@ pub fn spawn_group(command: &mut Command) -> io::Result<Child> {
 
 /// Sends a signal to the group that this process leads, if it still exists.
 pub fn signal_group(leader: u32, signal: Signal) {
-    let number = match signal {
+    let _has_ended = killpg(Pid::from_raw(leader.cast_signed()), number(signal));
+}
+
+/// Whether this signal has ended a process. A shell reports the signal that has ended its child as 128 plus the signal's number.
+pub fn is_ended_by(status: ExitStatus, signal: Signal) -> bool {
+    let number = number(signal) as i32;
+    status.signal() == Some(number) || status.code() == Some(128 + number)
+}
+
+const fn number(signal: Signal) -> Number {
+    match signal {
         Signal::Pause => Number::SIGSTOP,
         Signal::Resume => Number::SIGCONT,
         Signal::Terminate => Number::SIGTERM,
         Signal::Kill => Number::SIGKILL,
-    };
-    let _has_ended = killpg(Pid::from_raw(leader.cast_signed()), number);
+    }
 }
 
 /// The CPU time that the calling thread has used.

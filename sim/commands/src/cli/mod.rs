@@ -50,7 +50,7 @@ pub enum Exit {
     Input = 2,
     /// The machine would not: a report that could not be written, memory or threads missing.
     Failed = 3,
-    /// A real run says nothing, because the machine was too busy. Any other failure takes precedence.
+    /// A real run says nothing, because the machine was too busy or the check of its history gave up. Any other failure takes precedence.
     Inconclusive = 4,
 }
 
@@ -68,7 +68,7 @@ Exit codes:
   1  an expectation was missed, an invariant violated, or a snapshot differs
   2  invalid input
   3  system error, such as a full disk or too few threads
-  4  the machine was too busy for a real run
+  4  a real run is inconclusive, for example because the machine was too busy
 130  interrupted by Ctrl-C; finished results are kept";
 
 #[derive(Debug, Subcommand)]

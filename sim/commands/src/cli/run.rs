@@ -51,7 +51,7 @@ Exit codes:
   1  an expectation or invariant failed, and the output names the command that replays it; or the snapshot differs
   2  invalid input
   3  system error: a report could not be written, or memory or threads are lacking
-  4  with --real: the machine was too busy, so the run is inconclusive
+  4  with --real: the run is inconclusive, for example because the machine was too busy
 130  interrupted by Ctrl-C: the report covers the finished seeds";
 
 /// Arguments of `sim run`.

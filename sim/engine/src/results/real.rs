@@ -1,6 +1,8 @@
 //! What the summary of real runs has beyond that of simulated seeds: how punctual the machine was, and each figure beside the
 //! simulator's.
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 use uwasa_sim_base::{quantile, reached, seconds, sorted};
 use uwasa_sim_scenario::{Measure, Nanos, Scale, Start};
@@ -38,10 +40,50 @@ pub struct Conditions {
     pub lateness_s: f64,
     /// The CPU time of the router, as a share of one core.
     pub router_cpu: f64,
-    /// Why the times of this run say nothing about the programs.
+    /// Why this run has no verdict: the machine was too busy, or the check of the history gave up.
     pub inconclusive: Option<String>,
-    /// The agents that have exited although the scenario did not ask for it.
+    /// The machine was too busy, so the times of this run say nothing about the programs.
+    #[serde(skip)]
+    pub is_busy: bool,
+    /// The agents that have exited although the scenario did not ask for it, or have crashed while they shut down.
     pub exits: Vec<String>,
+    /// `None`: no client has used a key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history: Option<CheckedHistory>,
+}
+
+/// The calls that the clients of a real run have made on keys.
+#[derive(Clone, Debug, Serialize)]
+pub struct CheckedHistory {
+    pub file: PathBuf,
+    pub calls: usize,
+    /// How long the check of linearizability took.
+    pub check_s: f64,
+    /// The first violation of linearizability.
+    pub anomaly: Option<Anomaly>,
+}
+
+/// A few calls on one key that no order explains.
+#[derive(Clone, Debug, Serialize)]
+pub struct Anomaly {
+    pub key: String,
+    pub explanation: String,
+    /// In the order of their starts.
+    pub calls: Vec<AnomalousCall>,
+}
+
+/// One call of an [`Anomaly`].
+#[derive(Clone, Debug, Serialize)]
+pub struct AnomalousCall {
+    /// The host of its client.
+    pub host: String,
+    /// For example, `compare-and-set 4 to 7`.
+    pub call: String,
+    /// `done`, `refused` or `unknown`.
+    pub outcome: &'static str,
+    pub began_s: f64,
+    /// `None`: the outcome is unknown, so the call may take effect at any later time.
+    pub ended_s: Option<f64>,
 }
 
 /// One figure of the real runs beside that of the simulated seeds. An infinite time means never, which JSON shows as `null`.
@@ -80,6 +122,10 @@ impl RealRuns {
         self.runs.iter().find_map(|it| it.inconclusive.as_deref())
     }
 
+    pub fn is_busy(&self) -> bool {
+        self.runs.iter().any(|it| it.is_busy)
+    }
+
     pub fn exits(&self) -> impl Iterator<Item = &String> {
         self.runs.iter().flat_map(|it| &it.exits)
     }
@@ -111,11 +157,22 @@ impl PoolSummary<'_> {
         self.real = Some(RealRuns { programs, flags, runs, simulated_seeds, simulated, figures });
     }
 
-    /// Whether the machine was too busy for a verdict. A violated invariant or an exit is a failure at any speed.
+    /// Whether the real runs have no verdict. A violated invariant or an exit is always a failure, and a missed expectation is one
+    /// unless the machine was too busy.
     pub fn is_inconclusive(&self) -> bool {
-        let is_open = |it: &RealRuns| it.inconclusive().is_some() && it.exits().next().is_none();
+        let is_open = |it: &RealRuns| {
+            it.inconclusive().is_some()
+                && it.exits().next().is_none()
+                && (it.is_busy() || self.outcome.met)
+        };
         self.real.as_ref().is_some_and(is_open)
             && self.outcome.invariants.iter().all(|it| it.fail == 0)
+    }
+
+    /// Why the real runs have no verdict; `None`: they have one, or the seeds were simulated.
+    pub fn inconclusive_cause(&self) -> Option<&'static str> {
+        let is_busy = self.real.as_ref().filter(|_| self.is_inconclusive())?.is_busy();
+        Some(if is_busy { "the machine was too busy" } else { "the check of the history gave up" })
     }
 }
 

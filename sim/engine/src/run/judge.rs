@@ -20,8 +20,6 @@ use crate::world::{FinalState, Setup};
 
 /// Member events carry no incarnation. Verdicts about one member that follow each other within this time count as one accusation.
 const ACCUSATION: Nanos = 3 * SECOND;
-/// The checkers end this much later than the run, so that they judge its last writes too.
-const AFTERMATH: Nanos = 60 * SECOND;
 
 pub struct Judge<'a> {
     datacenter: &'a Datacenter,
@@ -190,12 +188,17 @@ impl<'a> Judge<'a> {
         self.monitor.oracle.bytes.add(self.fabric.now, bytes);
     }
 
-    /// Ends the run. `totals` are the counters of the router.
-    pub fn finish(mut self, totals: Totals, notes: Vec<String>) -> PoolRun {
+    /// Ends the run. `totals` are the counters of the router, and `findings` those of the runner's own checks.
+    pub fn finish(
+        mut self,
+        totals: Totals,
+        notes: Vec<String>,
+        mut findings: Vec<(&'static str, Finding)>,
+    ) -> PoolRun {
         let (datacenter, end) = (self.datacenter, self.datacenter.duration);
         self.advance(end);
         self.fabric.totals = totals;
-        let findings = self.checkers.map(|mut it| it.findings(end + AFTERMATH)).unwrap_or_default();
+        findings.extend(self.checkers.map(|mut it| it.findings(end)).unwrap_or_default());
         let (mut verdicts, mut off) = (Vec::new(), excuses::Excuses::default());
         for name in names_for(datacenter) {
             let finding = findings.iter().find(|it| it.0 == name).map(|it| &it.1);

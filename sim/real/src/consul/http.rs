@@ -20,6 +20,8 @@ const ERROR_CHARS_MAX: usize = 120;
 pub(super) struct Api {
     pub(super) cluster: Rc<Cluster>,
     pub(super) host: NodeIndex,
+    /// Whether the latest request got as far as a connection. If not, it cannot have had an effect.
+    pub(super) has_sent: bool,
     /// The connection that is kept between two requests.
     idle: Option<SendRequest<Full<Bytes>>>,
 }
@@ -69,7 +71,7 @@ pub(super) async fn timed<T>(
 
 impl Api {
     pub(super) fn new(cluster: &Rc<Cluster>, host: NodeIndex) -> Self {
-        Self { cluster: Rc::clone(cluster), host, idle: None }
+        Self { cluster: Rc::clone(cluster), host, has_sent: false, idle: None }
     }
 
     pub(super) async fn call(
@@ -79,6 +81,7 @@ impl Api {
         body: Bytes,
         timeout: Nanos,
     ) -> Result<Response, CallResult> {
+        self.has_sent = false;
         let request = Request::builder().method(method).uri(target).header("host", "127.0.0.1");
         let request =
             request.body(Full::new(body)).map_err(|error| CallResult::Error(error.to_string()))?;
@@ -107,6 +110,7 @@ impl Api {
                 sender
             }
         };
+        self.has_sent = true;
         let (head, body) = sender.send_request(request).await.ok()?.into_parts();
         let body = body.collect().await.ok()?.to_bytes();
         self.idle = Some(sender);

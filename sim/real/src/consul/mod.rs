@@ -4,6 +4,7 @@ mod http;
 mod keys;
 mod lock;
 mod lookup;
+mod repair;
 mod service;
 
 use std::net::SocketAddr;
@@ -17,7 +18,7 @@ use uwasa_sim_scenario::{Nanos, NodeIndex, Verb};
 use crate::cluster::{Cluster, sleep};
 use crate::error::Error;
 use http::Api;
-pub(crate) use keys::written;
+pub(crate) use repair::{Kept, recover};
 pub(crate) use service::report_instances;
 
 const LEADER_POLL: Nanos = 50 * MILLISECOND;

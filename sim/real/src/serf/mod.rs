@@ -35,25 +35,22 @@ async fn follow(cluster: &Cluster, host: NodeIndex, mut stream: Connection) -> i
     loop {
         let record = stream.receive().await?;
         let (name, payload) = (text(&record, "Name"), bytes(&record, "Payload"));
-        if bytes(&record, "Event") == b"user" {
-            let (ltime, coalesce) =
-                (record["LTime"].as_u64().unwrap_or(0), record["Coalesce"].as_bool() == Some(true));
-            let event = UserEvent {
-                ltime,
-                name: name.into(),
-                payload: Bytes::copy_from_slice(payload),
-                coalesce,
-            };
+        let (kind, ltime) = (bytes(&record, "Event"), record["LTime"].as_u64().unwrap_or(0));
+        if kind == b"user" {
+            let (payload, coalesce) =
+                (Bytes::copy_from_slice(payload), record["Coalesce"].as_bool() == Some(true));
+            let event = UserEvent { ltime, name: name.into(), payload, coalesce };
             cluster.journal.add(host, Fact::EventDelivered(event));
-        } else if let Some(answer) =
-            answer(cluster, host, &name, payload).filter(|_| bytes(&record, "Event") == b"query")
-        {
-            stream
-                .send(
-                    "respond",
-                    object([("ID", record["ID"].clone()), ("Payload", answer.into_bytes().into())]),
-                )
-                .await?;
+        } else if kind == b"query" {
+            let answer = answer(cluster, host, &name, payload);
+            cluster
+                .journal
+                .add(host, Fact::QueryDelivered { ltime, name, payload: payload.to_vec() });
+            if let Some(answer) = answer {
+                let body =
+                    object([("ID", record["ID"].clone()), ("Payload", answer.into_bytes().into())]);
+                stream.send("respond", body).await?;
+            }
         }
     }
 }

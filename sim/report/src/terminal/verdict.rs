@@ -17,14 +17,14 @@ pub struct Verdict {
     held_back: usize,
     /// Real agents that have exited by themselves.
     exits: usize,
-    /// Scenarios whose real runs say nothing, because the machine was too busy.
-    inconclusive: usize,
+    /// Why the real runs of a scenario have no verdict.
+    inconclusive: Option<&'static str>,
 }
 
 impl Verdict {
     pub fn add(&mut self, summary: &Summary<'_>) {
-        if summary.root().is_inconclusive() {
-            self.inconclusive += 1;
+        if let Some(cause) = summary.root().inconclusive_cause() {
+            self.inconclusive = Some(cause);
             return;
         }
         self.exits += summary.root().real.iter().flat_map(|it| it.exits()).count();
@@ -49,8 +49,8 @@ impl Verdict {
         if !is_complete && !has_failed {
             return "verdict: NONE, because the command did not finish".into();
         }
-        if self.inconclusive > 0 && !has_failed {
-            return "verdict: INCONCLUSIVE, because the machine was too busy".into();
+        if let Some(cause) = self.inconclusive.filter(|_| !has_failed) {
+            return format!("verdict: INCONCLUSIVE, because {cause}");
         }
         let all = counted(self.expectations, "expectation");
         let mut parts = vec![
