@@ -19,9 +19,8 @@ use uwasa_sim_scenario::{
 };
 
 use crate::cluster::{Cluster, sleep};
-use crate::consul::Kept;
 use crate::error::Error;
-use crate::history::{Call, write_edn};
+use crate::history::{Call, Kept, write_edn};
 use crate::journal::{Entry, Fact};
 use crate::plan::Plan;
 use crate::router::Load;

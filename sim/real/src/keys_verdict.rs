@@ -8,8 +8,7 @@ use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::results::real::{AnomalousCall, Anomaly, CheckedHistory};
 use uwasa_sim_scenario::Datacenter;
 
-use crate::consul::Kept;
-use crate::history::{self, Action, Call, Outcome, Violation};
+use crate::history::{self, Call, Kept, Outcome, Violation};
 
 pub(crate) struct Linearizable {
     pub(crate) finding: Finding,
@@ -59,31 +58,16 @@ fn anomaly(scenario: &Datacenter, Violation { calls, explanation }: &Violation) 
     }
 }
 
-/// After the run, the cluster must have every write that was acknowledged or read, and none that was refused.
 pub(crate) fn acknowledged(scenario: &Datacenter, calls: &[Call], kept: &Kept) -> Finding {
     let mut finding = Finding::default();
-    for call in calls {
-        let Some(at) = call.answered().filter(|it| *it < kept.asked) else { continue };
-        let (value, must_be_kept, what) = match (call.action, call.outcome) {
-            (Action::Put(value) | Action::Swap { to: value, .. }, Outcome::Done) => {
-                (value, true, "was acknowledged")
-            }
-            (Action::Put(value) | Action::Swap { to: value, .. }, _) => {
-                (value, false, "was refused")
-            }
-            // What nobody has written is for `linearizable` to report.
-            (
-                Action::Read(history::ABSENT | history::DAMAGED)
-                | Action::StaleRead(history::ABSENT | history::DAMAGED),
-                _,
-            ) => continue,
-            (Action::Read(value) | Action::StaleRead(value), _) => (value, true, "succeeded"),
-        };
-        finding.exercised += u64::from(must_be_kept);
-        if kept.values.contains(&value) != must_be_kept {
+    for (call, agrees) in calls.iter().filter_map(|it| Some((it, kept.agrees_with(it)?))) {
+        let (is_done, at) = (call.outcome == Outcome::Done, call.ended.unwrap_or(call.began));
+        finding.exercised += u64::from(is_done);
+        if !agrees {
             finding.violate(at, || {
-                let (key, has) = (key_name(scenario, call.key), if must_be_kept { "no longer has" } else { "has" });
-                format!("key {key}: the {} {what} at {}, but after the run the cluster {has} that write", call.action, nanos_text(at))
+                let (key, when) = (key_name(scenario, call.key), nanos_text(at));
+                let (outcome, has) = if is_done { ("succeeded", "does not have") } else { ("was refused", "has") };
+                format!("key {key}: the {} {outcome} at {when}, but after the run the cluster {has} that write", call.action)
             });
         }
     }
@@ -95,6 +79,7 @@ mod tests {
     use uwasa_sim_scenario::Spec;
 
     use super::*;
+    use crate::history::Action;
 
     #[test]
     fn the_cluster_keeps_what_was_acknowledged_or_read_and_nothing_that_was_refused() {

@@ -56,12 +56,9 @@ pub(crate) fn judge(
             findings.push(("linearizable", it.finding));
             (history, undecided) = (it.history, it.undecided);
         }
-    } else {
-        findings.push((
-            "delivery",
-            delivery::check(scenario, facts(), load.totals.datagrams_damaged > 0),
-        ));
     }
+    let has_damage = load.totals.datagrams_damaged > 0;
+    findings.push(("delivery", delivery::check(scenario, facts(), has_damage)));
     findings.retain(|it| scenario.checks(it.0));
     let limit = lateness_limit(scenario);
     let busy = (load.lateness > limit).then(|| {

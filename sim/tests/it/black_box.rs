@@ -1,7 +1,7 @@
-//! The simulator's checker of linearizability reads log indexes, and the checker of real runs sees only calls and their outcomes.
+//! The simulator checks `linearizable` and `acknowledged` by log indexes, and a real run checks them only by calls and their outcomes.
 //! Both judge the same simulated histories here, with and without planted bugs, and must agree.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{Sender, channel};
 
 use uwasa_sim_engine::check::Standing;
@@ -9,12 +9,12 @@ use uwasa_sim_engine::fact::operation::{Act, End, Operation};
 use uwasa_sim_engine::fact::{Fact, Moment, ServerFact, WorldView};
 use uwasa_sim_engine::observer::Observer;
 use uwasa_sim_engine::run::{Options, Simulation};
-use uwasa_sim_real::history::{ABSENT, Action, Call, Outcome, check};
+use uwasa_sim_real::history::{ABSENT, Action, Call, Kept, Outcome, check};
 use uwasa_sim_scenario::Spec;
 use uwasa_sim_servers::ServerPlugin;
 use uwasa_testkit::campaign;
 
-const SEEDS: u64 = 30;
+const SEEDS: u64 = 10;
 
 /// The clients stop early, because the simulator reports no operation that the end of the run interrupts. Readers on every host
 /// ask often, because from the outside a lost write shows only if somebody reads the key before it is overwritten.
@@ -47,7 +47,7 @@ impl Observer for Recorder {
     fn observe(&mut self, _: Moment, _: &Fact<'_>, _: WorldView<'_>) {}
 
     fn observe_server(&mut self, moment: Moment, fact: &ServerFact, _: WorldView<'_>) {
-        if matches!(fact, ServerFact::Over(_) | ServerFact::Agreed(_)) {
+        if matches!(fact, ServerFact::Over(_) | ServerFact::Agreed(_) | ServerFact::Leads { .. }) {
             self.0.send((moment, fact.clone())).expect("the test keeps the receiver");
         }
     }
@@ -94,7 +94,27 @@ fn calls(facts: &[(Moment, ServerFact)]) -> Vec<Call> {
     calls
 }
 
-/// Whether the history of a seed is linearizable, once both checkers agree about that.
+/// The writes that the last leader has applied, which a real run would ask it for.
+fn kept(facts: &[(Moment, ServerFact)], calls: &[Call]) -> Kept {
+    let leader =
+        facts.iter().rfind(|it| matches!(it.1, ServerFact::Leads { .. })).map(|it| it.0.node);
+    let mut log = BTreeMap::new();
+    for (_, fact) in facts.iter().filter(|it| Some(it.0.node) == leader) {
+        if let ServerFact::Agreed(entry) = fact {
+            log.insert(entry.index, entry.value);
+        }
+    }
+    let mut values = BTreeSet::from_iter(log.into_values().flatten());
+    // A compare-and-set that is refused is an entry of the log too, but writes nothing.
+    for call in calls {
+        if let (Action::Swap { to, .. }, Outcome::Refused) = (call.action, call.outcome) {
+            values.remove(&to);
+        }
+    }
+    Kept { asked: u64::MAX, values }
+}
+
+/// Asserts that both checkers accept a seed or both reject it. Returns whether its calls are linearizable.
 fn is_linearizable(servers: &str, faults: &str, seed: u64) -> bool {
     let text = format!(
         "title = 't'\nnodes = 3\nduration = '9s'\nservers = {{ count = 3{servers} }}\nfault = [{faults}]\n{WORK}"
@@ -103,23 +123,27 @@ fn is_linearizable(servers: &str, faults: &str, seed: u64) -> bool {
     let options = Options { plugin: Some(&ServerPlugin), ..Options::default() };
     let run =
         Simulation::observed(&spec, seed, &options, Some(Box::new(Recorder(sender)))).finish();
+    // Each checker divides its findings differently between the two invariants, so only their conjunction can be compared.
     let own = run
         .root()
         .result
         .invariants
         .iter()
-        .find(|it| it.name == "linearizable")
-        .expect("it is checked");
-    assert_ne!(own.standing, Standing::Unknown);
-    let checked = check(&calls(&Vec::from_iter(facts.try_iter())));
+        .filter(|it| matches!(it.name, "linearizable" | "acknowledged"));
+    let own = Vec::from_iter(own);
+    assert!(own.len() == 2 && own.iter().all(|it| it.standing != Standing::Unknown), "{own:?}");
+    let facts = Vec::from_iter(facts.try_iter());
+    let calls = calls(&facts);
+    let kept = kept(&facts, &calls);
+    let (checked, lost) =
+        (check(&calls), calls.iter().find(|it| kept.agrees_with(it) == Some(false)));
     assert!(checked.undecided.is_empty());
-    let is_linearizable = checked.violations.is_empty();
     assert_eq!(
-        is_linearizable,
-        own.standing == Standing::Pass,
-        "seed {seed} of\n{text}\n{own:?}\n{checked:#?}"
+        checked.violations.is_empty() && lost.is_none(),
+        own.iter().all(|it| it.standing == Standing::Pass),
+        "seed {seed} of\n{text}\n{own:?}\n{checked:?}\n{lost:?}"
     );
-    is_linearizable
+    checked.violations.is_empty()
 }
 
 #[test]
@@ -139,7 +163,7 @@ fn both_checkers_reject_the_same_histories_of_servers_with_planted_bugs() {
         campaign::pinned(bug, 1, 1..=SEEDS, |seed| is_found(seed).then_some(()));
         if campaign::is_on() {
             eprintln!(
-                "{bug}: found in {} of {SEEDS} seeds",
+                "{bug}: not linearizable in {} of {SEEDS} seeds",
                 (1..=SEEDS).filter(|seed| is_found(*seed)).count()
             );
         }

@@ -18,7 +18,7 @@ use uwasa_sim_scenario::{Nanos, NodeIndex, Verb};
 use crate::cluster::{Cluster, sleep};
 use crate::error::Error;
 use http::Api;
-pub(crate) use repair::{Kept, recover};
+pub(crate) use repair::recover;
 pub(crate) use service::report_instances;
 
 const LEADER_POLL: Nanos = 50 * MILLISECOND;

@@ -16,18 +16,11 @@ use uwasa_sim_scenario::{Nanos, NodeIndex};
 use super::http::Api;
 use super::keys::{KEYS, WRITTEN, stored_key, value_of};
 use crate::cluster::{Cluster, sleep};
-use crate::history::{ABSENT, Action, Call, Outcome};
+use crate::history::{ABSENT, Action, Call, Kept, Outcome};
 use crate::liveness::election_deadline;
 
 const RETRY: Nanos = 100 * MILLISECOND;
 const WRITE_TIMEOUT: Nanos = 10 * SECOND;
-
-/// The writes that the cluster has after the run.
-pub(crate) struct Kept {
-    /// When the runner asked. Every write that was acknowledged before must be in the list.
-    pub(crate) asked: Nanos,
-    pub(crate) values: BTreeSet<u64>,
-}
 
 /// Waits for the cluster, whose servers all run, and reads its keys. The error says what the cluster has failed to do.
 pub(crate) async fn recover(cluster: &Rc<Cluster>) -> Result<Kept, String> {

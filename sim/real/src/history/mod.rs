@@ -6,6 +6,7 @@
 
 mod chains;
 mod edn;
+mod kept;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ use std::fmt;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 pub(crate) use edn::write_edn;
+pub use kept::Kept;
 
 /// The value of a key that does not exist.
 pub const ABSENT: u64 = 0;

@@ -13,7 +13,7 @@ use crate::schedule::{Step, steps};
 /// Within this many probe intervals some member probes a given one, whatever the size of the cluster.
 const PROBE_ROUNDS_MAX: u64 = 30;
 /// For a client that has never succeeded, although the cluster has a leader.
-const FIRST_SUCCESS: Nanos = 2 * SECOND;
+const FIRST_SUCCESS: Nanos = SECOND;
 /// For a client that has succeeded before. Its agent may first have to give up on a connection to a server that has fallen silent.
 const NEXT_SUCCESS: Nanos = 60 * SECOND;
 

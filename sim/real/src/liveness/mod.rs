@@ -27,7 +27,7 @@ const SEEDS: u64 = 20;
 /// A real run gets at least this many times as long as the slowest seed.
 const SEED_FACTOR: u64 = 3;
 /// A busy machine delays each step of a protocol, so every deadline grows by this many times the runner's lateness.
-const LATENESS_FACTOR: u64 = 10;
+const LATENESS_FACTOR: u64 = 5;
 
 /// The simulation that shows what a scenario allows a correct program to achieve.
 #[derive(Clone, Copy)]
