@@ -30,7 +30,7 @@ const BUGS: [(&str, &str, &str); 3] = [
     ("commits_without_quorum", "", "{ at = '3s', for = '3s', partition = 'leader' }"),
     (
         "answers_before_sync",
-        ", sync = '50ms'",
+        ", sync = '100ms'",
         "{ at = '3s', crash = 'host1..host3' }, { at = '3.5s', restart = 'host1..host3' }",
     ),
     (
@@ -160,12 +160,9 @@ fn both_checkers_reject_the_same_histories_of_servers_with_planted_bugs() {
     for (bug, servers, faults) in BUGS {
         let is_found =
             |seed| !is_linearizable(&format!("{servers}, mutant = '{bug}'"), faults, seed);
-        campaign::pinned(bug, 1, 1..=SEEDS, |seed| is_found(seed).then_some(()));
-        if campaign::is_on() {
-            eprintln!(
-                "{bug}: not linearizable in {} of {SEEDS} seeds",
-                (1..=SEEDS).filter(|seed| is_found(*seed)).count()
-            );
-        }
+        let found =
+            (1..=SEEDS).filter(|seed| is_found(*seed)).take(campaign::size(1, usize::MAX)).count();
+        eprintln!("{bug}: {found} histories are not linearizable");
+        assert!(found > 0, "no seed shows {bug}");
     }
 }
