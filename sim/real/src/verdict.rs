@@ -95,7 +95,8 @@ fn read_journal<'a>(
     if matches!(scenario.start, Start::Warm) {
         judge.start_warm();
     }
-    let mut reader = Reader { judge, scenario, unsent: senders(entries), sent: BTreeSet::new() };
+    let mut reader =
+        Reader { judge, scenario, issued: 0, unsent: senders(entries), sent: BTreeSet::new() };
     for (at, host, fact) in entries {
         match at.checked_duration_since(zero).map(duration_nanos) {
             Some(at) if at > scenario.duration => break,
@@ -136,6 +137,8 @@ fn senders(entries: &[Entry]) -> BTreeMap<EventId, Vec<(u32, NodeIndex)>> {
 struct Reader<'a> {
     judge: Judge<'a>,
     scenario: &'a Datacenter,
+    /// How many events have been issued so far.
+    issued: u32,
     /// The events that no host has delivered yet.
     unsent: BTreeMap<EventId, Vec<(u32, NodeIndex)>>,
     /// The senders' own deliveries that the oracle has been told of ahead of their entries.
@@ -161,6 +164,7 @@ impl Reader<'_> {
                 self.follow_catalog(node, member, status);
             }
             Fact::EventIssued { name, .. } => {
+                self.issued += 1;
                 judge.observe(GroundTruth::EventIssued { from: node, name })
             }
             Fact::EventDelivered(event) => self.deliver(node, event),
@@ -210,7 +214,11 @@ impl Reader<'_> {
     /// Another host may report an event before its sender does, but the oracle must get the sender's delivery first.
     fn deliver(&mut self, node: NodeIndex, event: &UserEvent) {
         let id = id_of(event);
-        for (number, sender) in self.unsent.remove(&id).unwrap_or_default() {
+        // A host that has not heard of this event may later send its twin, with the same Lamport time.
+        let unsent = self.unsent.get_mut(&id).into_iter();
+        let due =
+            Vec::from_iter(unsent.flat_map(|all| all.extract_if(.., |it| it.0 < self.issued)));
+        for (number, sender) in due {
             self.judge.observe(GroundTruth::EventSubmitted(number));
             self.accept(sender, event, EventPath::Local);
             self.sent.insert((id.clone(), sender));
@@ -287,6 +295,19 @@ mod tests {
         ];
         assert!(verdict(text, &facts, 0).0.result.verdicts[0].held);
         assert!(!verdict(text, &facts[..3], 0).0.result.verdicts[0].held);
+    }
+
+    #[test]
+    fn a_later_event_may_have_the_lamport_time_and_the_content_of_an_earlier_one() {
+        let event =
+            UserEvent { ltime: 7, name: "e".into(), payload: Bytes::new(), coalesce: false };
+        let sends = |at, host| {
+            let issued = Fact::EventIssued { name: "e".into(), payload: Vec::new() };
+            [(at, host, issued), (at + 1, host, Fact::EventDelivered(event.clone()))]
+        };
+        let run = verdict("", &[sends(1_000, 0), sends(2_000, 1)].concat(), 0).0;
+        assert_eq!(run.result.events.len(), 2);
+        assert!(run.result.invariants.iter().all(|it| it.first.is_none()));
     }
 
     #[test]

@@ -16,12 +16,12 @@ use super::http::{Api, mode_parameter};
 use crate::cluster::Cluster;
 use crate::history::{ABSENT, Action, Call, DAMAGED, Outcome};
 
-pub(super) const KEYS: &str = "sim/keys/";
+pub(super) const KEYS: &str = "sim/keys";
 pub(super) const WRITTEN: &str = "sim/written/";
 
 /// A key's name in a scenario may be anything, such as `../a`, so its position names it.
 pub(super) fn stored_key(key: u32) -> String {
-    format!("{KEYS}{key}")
+    format!("{KEYS}/{key}")
 }
 
 /// What a read has found.

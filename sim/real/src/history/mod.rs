@@ -24,8 +24,8 @@ pub const ABSENT: u64 = 0;
 /// Stands for bytes that no client has written. It fits the 64-bit integers of EDN.
 pub(crate) const DAMAGED: u64 = i64::MAX.unsigned_abs();
 /// How much the search may backtrack in one history. The limit counts steps and not seconds, so that the verdict does not depend
-/// on the machine's load. It also keeps the search below about 500 MB.
-const SEARCH_STEPS: u64 = 50_000_000;
+/// on the machine's load. It also keeps the search below about 200 MB.
+const SEARCH_STEPS: u64 = 20_000_000;
 
 /// What a client has asked for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -13,6 +13,7 @@ mod timeline;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use uwasa_core::time::SECOND;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::run::plugin::Plugin;
@@ -28,6 +29,9 @@ const SEEDS: u64 = 20;
 const SEED_FACTOR: u64 = 3;
 /// A busy machine delays each step of a protocol, so every deadline grows by this many times the runner's lateness.
 const LATENESS_FACTOR: u64 = 5;
+/// Single requests fail on any lossy network. A client that has succeeded before may end the run with this long a series of failures,
+/// and `progress` still counts as held.
+const ORDINARY_FAILURES: Nanos = 5 * SECOND;
 
 /// The simulation that shows what a scenario allows a correct program to achieve.
 #[derive(Clone, Copy)]
@@ -51,9 +55,10 @@ pub(crate) struct Liveness {
 /// How a run has done with one goal in one calm period.
 #[derive(Clone, Copy)]
 struct Course {
-    ends_met: bool,
     /// The longest time for which the goal was missed.
-    gap: Option<Gap>,
+    longest: Option<Gap>,
+    /// The gap that was still open when the goal last applied.
+    open: Option<Gap>,
 }
 
 #[derive(Clone, Copy)]
@@ -142,16 +147,18 @@ fn survey(
         let is_excused = client.is_some_and(|it| it.0.timeout <= lateness);
         let deadline =
             deadlines::least(scenario, goal, client).saturating_add(lateness * LATENESS_FACTOR);
-        let mut last = None;
+        let mut open = None;
         for (period, course) in periods.iter().filter_map(|it| Some((it, course(real, goal, it)?)))
         {
-            finding.exercised += u64::from(course.ends_met);
-            if let Some(gap) = course.gap.filter(|it| it.length >= deadline && !is_excused) {
+            finding.exercised += u64::from(course.open.is_none());
+            if let Some(gap) = course.longest.filter(|it| it.length >= deadline && !is_excused) {
                 overdue.push(Overdue { goal, period: period.clone(), gap, deadline, simulated: 0 });
             }
-            last = Some(course);
+            open = course.open;
         }
-        if let Some(gap) = last.filter(|it| !it.ends_met).and_then(|it| it.gap) {
+        let is_ordinary =
+            |gap: &Gap| client.is_some_and(|it| it.1) && gap.length < ORDINARY_FAILURES;
+        if let Some(gap) = open.filter(|it| !is_ordinary(it)) {
             let text = format!(
                 "{}, but the deadline had not passed, or some simulated seeds do no better",
                 symptom(scenario, goal, gap)
@@ -165,35 +172,35 @@ fn survey(
 /// `None`: the goal has never applied in this period.
 fn course(timeline: &Timeline<'_>, goal: Goal, period: &Range<Nanos>) -> Option<Course> {
     let states = &timeline.states[&goal];
-    let [first, end] = [period.start, period.end].map(|it| it.div_ceil(SAMPLE_INTERVAL));
-    let (mut ends_met, mut longest, mut missed_since) = (None, None::<Gap>, None);
+    // A sample at the very start may not show yet what the scenario has done then.
+    let (first, end) = (period.start / SAMPLE_INTERVAL + 1, period.end.div_ceil(SAMPLE_INTERVAL));
+    let (mut course, mut missed_since) = (None::<Course>, None);
     for sample in first..end {
-        let (at, state) =
-            (sample * SAMPLE_INTERVAL, usize::try_from(sample).ok().and_then(|it| states.get(it)));
-        if let Some(&State::Missed(example)) = state {
-            let from = *missed_since.get_or_insert(at);
-            longest = longest.filter(|it| it.length > at - from).or(Some(Gap {
-                from,
-                length: at - from,
-                example,
-            }));
-            ends_met = Some(false);
-        } else {
-            missed_since = None;
-            ends_met = if state == Some(&State::Met) { Some(true) } else { ends_met };
+        let (at, longest) = (sample * SAMPLE_INTERVAL, course.and_then(|it| it.longest));
+        match usize::try_from(sample).ok().and_then(|it| states.get(it)) {
+            Some(&State::Missed(example)) => {
+                let from = *missed_since.get_or_insert(at);
+                let gap = Gap { from, length: at - from, example };
+                let longest = longest.filter(|it| it.length > gap.length).unwrap_or(gap);
+                course = Some(Course { longest: Some(longest), open: Some(gap) });
+            }
+            Some(State::Met) => {
+                (course, missed_since) = (Some(Course { longest, open: None }), None)
+            }
+            Some(State::Idle) | None => missed_since = None,
         }
     }
-    Some(Course { ends_met: ends_met?, gap: longest })
+    course
 }
 
 impl Overdue {
     /// Whether the gap is still too long if this seed counts too.
     fn stands_beside(&mut self, simulated: &Timeline<'_>) -> bool {
-        let Some(Course { ends_met: true, gap }) = course(simulated, self.goal, &self.period)
+        let Some(Course { longest, open: None }) = course(simulated, self.goal, &self.period)
         else {
             return false;
         };
-        self.simulated = self.simulated.max(gap.map_or(0, |it| it.length) + SAMPLE_INTERVAL);
+        self.simulated = self.simulated.max(longest.map_or(0, |it| it.length) + SAMPLE_INTERVAL);
         self.deadline = self.deadline.max(SEED_FACTOR * self.simulated);
         self.gap.length >= self.deadline
     }
@@ -235,5 +242,6 @@ fn symptom(scenario: &Datacenter, goal: Goal, Gap { from, length, example }: Gap
             )
         }
     };
-    format!("from {} to {} {what}", nanos_text(from), nanos_text(from + length))
+    let [from, until] = [from, from + length].map(nanos_text);
+    if length == 0 { format!("at {from} {what}") } else { format!("from {from} to {until} {what}") }
 }

@@ -1,4 +1,3 @@
-use uwasa_core::time::SECOND;
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_sim_engine::fact::{Call, CallKind, CallResult, ServerFact};
 use uwasa_sim_servers::ServerPlugin;
