@@ -27,9 +27,10 @@ pub(crate) async fn recover(cluster: &Rc<Cluster>) -> Result<Kept, String> {
     let (deadline, last_error) =
         (election_deadline(cluster.servers()), Rc::new(RefCell::new(CallResult::Timeout)));
     let failure = |what: &str| {
-        let error = match &*last_error.borrow() {
-            CallResult::Error(text) => format!("The last error was {text:?}"),
-            _ => "The last request got no answer".into(),
+        let error = if let CallResult::Error(text) = &*last_error.borrow() {
+            format!("The last error was {text:?}")
+        } else {
+            "The last request got no answer".into()
         };
         format!(
             "after the run, with all servers up on a perfect network, {what} within {}. {error}",
