@@ -3,8 +3,10 @@
 //!
 //! Serf identifies an event by its Lamport time, name and payload. The sender's agent chooses the Lamport time, so the runner knows only
 //! how often it has sent each name and payload. Serf promises neither that an event arrives, nor that a restarted agent skips it.
+//!
+//! A query also has a random id, which the stream does not show. Two queries can therefore look alike, if both were sent.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use uwasa_sim_base::counted;
 use uwasa_sim_engine::check::Finding;
@@ -20,8 +22,20 @@ type Content<'a> = (&'static str, &'a str, &'a [u8]);
 #[derive(Default)]
 struct Sendings {
     count: usize,
-    /// The Lamport times with which any host has delivered this content.
-    times: BTreeSet<u64>,
+    /// For each Lamport time, the most copies that one process has delivered.
+    copies: BTreeMap<u64, usize>,
+    /// The sum of `copies`: so many sendings are needed to explain the deliveries.
+    needed: usize,
+}
+
+impl Sendings {
+    /// Notes that a process has delivered so many copies with this Lamport time. Returns whether that needs a sending that is lacking.
+    fn is_surplus(&mut self, ltime: u64, copies: usize) -> bool {
+        let most = self.copies.entry(ltime).or_default();
+        let is_new = copies > *most;
+        (*most, self.needed) = (copies.max(*most), self.needed + usize::from(is_new));
+        is_new && self.needed > self.count
+    }
 }
 
 /// `has_damage`: the network has corrupted datagrams, which can change an event without any fault of the program.
@@ -31,7 +45,7 @@ pub(crate) fn check<'a>(
     has_damage: bool,
 ) -> Finding {
     let (mut finding, mut sent) = (Finding::default(), BTreeMap::<Content<'_>, Sendings>::new());
-    let mut delivered = vec![BTreeSet::new(); scenario.nodes.len()];
+    let mut delivered = vec![BTreeMap::<_, usize>::new(); scenario.nodes.len()];
     for (at, host, fact) in facts {
         if let Fact::Started { .. } = fact {
             delivered[host as usize].clear();
@@ -41,10 +55,12 @@ pub(crate) fn check<'a>(
         let Some((ltime, content @ (kind, name, _))) = delivery(fact) else { continue };
         finding.exercise();
         let sendings = sent.entry(content).or_default();
-        let is_surplus = sendings.times.insert(ltime) && sendings.times.len() > sendings.count;
-        let problem = if !delivered[host as usize].insert((ltime, content)) {
+        let copies = delivered[host as usize].entry((ltime, content)).or_default();
+        *copies += 1;
+        let is_surplus = sendings.is_surplus(ltime, *copies) && !has_damage;
+        let problem = if *copies > 1 && (is_surplus || matches!(fact, Fact::EventDelivered(_))) {
             " twice".to_owned()
-        } else if !is_surplus || has_damage {
+        } else if !is_surplus {
             continue;
         } else if sendings.count == 0 {
             ", but no host has sent one with that name and payload".to_owned()
@@ -145,13 +161,15 @@ mod tests {
     }
 
     #[test]
-    fn a_query_is_delivered_once_too() {
+    fn a_query_is_delivered_once_for_each_sending() {
         let asked =
             (0, Fact::QueryIssued { work: 0, name: "up".into(), audience: NodeSet::new(2) });
         let arrived =
             (1, Fact::QueryDelivered { ltime: 1, name: "up".into(), payload: Vec::new() });
-        let facts = [asked, arrived.clone(), arrived];
-        assert_eq!(verdict(&facts[..2], false), "");
-        assert!(verdict(&facts, false).ends_with("the query \"up\" with Lamport time 1 twice"));
+        let facts = [asked.clone(), asked, arrived.clone(), arrived];
+        assert_eq!(verdict(&facts, false), "", "two queries may have one Lamport time");
+        assert!(
+            verdict(&facts[1..], false).ends_with("the query \"up\" with Lamport time 1 twice")
+        );
     }
 }
