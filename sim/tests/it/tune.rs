@@ -93,6 +93,14 @@ fn settings_that_pass_are_left_as_they_are() {
 }
 
 #[test]
+fn a_short_confirmation_is_warned_of() {
+    let dir = with("short", FLAKY);
+    let tune = "tune s.toml --set fault=[] --set expect=[{figure={name='flaps',at_most=0}}] --set duration=1s";
+    has(&said(&dir, 0, &format!("{tune} --confirm 2")), &["can pass 2 seeds by chance"]);
+    assert!(!said(&dir, 0, tune).contains("by chance"));
+}
+
+#[test]
 fn two_changes_are_made_if_neither_is_enough() {
     let dir = with("two", FLAKY);
     // One cut of 20 s outlasts a suspicion of 15 s or of 8 s, but not one of 30 s.

@@ -13,6 +13,8 @@ use crate::study::sweep::{Figure, Goal, Kind, Name, varying};
 const NEAREST_MAX: usize = 4;
 /// The most figures that are shown as side effects.
 const EFFECTS_MAX: usize = 3;
+/// With fewer seeds, settings that fail in one run of ten may well pass their confirmation.
+const CONFIRMED_MIN: usize = 30;
 
 /// A question with what the search has found. At least one run has finished.
 pub(crate) struct Tuning<'a> {
@@ -101,12 +103,18 @@ impl Tuning<'_> {
         })
     }
 
-    /// What to do about a search that its budget has ended.
+    /// What to do about a search that its budget has ended, or about a confirmation that was too short.
     fn advice(&self) -> Option<String> {
         let budget = counted(self.question.budget, "run");
         let remedy = match self.standing() {
             Standing::Unproven => "raise --budget, or lower --confirm",
             Standing::Missed => "raise --budget, or name fewer settings with --vary",
+            Standing::Met if self.confirmed() < CONFIRMED_MIN => {
+                return Some(format!(
+                    "Settings that often fail can pass {} by chance: raise --confirm before you rely on them.",
+                    counted(self.confirmed(), "seed")
+                ));
+            }
             Standing::Met => return None,
         };
         self.found
