@@ -135,6 +135,7 @@ impl Agent {
                 }
                 // Waiting in a view counts as an attempt, so that a refusal by the server does not end the query.
                 task.attempt = reader.has_waited.into();
+                task.retried_at = reader.has_waited.then_some(self.now);
                 (task.is_charged, task.until) = (reader.is_charged, self.now.plus_nanos(task.hold));
                 self.attempt(task);
             }

@@ -36,7 +36,10 @@ impl Agent {
                 return self.finish(task, Err(Failed::Outdated.into()));
             }
             (RpcRequest::Resolve(call), _) => return self.resolve(task, call),
-            (_, Some(&api::Read { consistency, .. })) => return self.read(task, consistency),
+            (_, Some(&api::Read { consistency, .. })) => {
+                let consistency = self.consistency_for(&task, consistency);
+                return self.read(task, consistency);
+            }
             (
                 RpcRequest::Nodes(_)
                 | RpcRequest::Dns(_)
@@ -126,6 +129,7 @@ impl Agent {
             Operation::Operator(api::Operator::Ready) => {
                 self.report_readiness(task, request.pretty)
             }
+            Operation::Operator(api::Operator::PreviewClaim) => self.preview_claim(task),
             Operation::Operator(api::Operator::Load) => self.report_load(task),
             Operation::Operator(operator) => {
                 let timestamp = |at| (self.settings.timestamp)(self.wall(at));
@@ -254,6 +258,10 @@ impl Agent {
         let Some(read) = task.read().filter(|read| read.index > 0 && !task.has_blocked) else {
             return self.answer_from_store(task, caller);
         };
+        if self.is_behind_query(&task) {
+            let Some(task) = self.catch_up_for(task) else { return };
+            return self.answer_from_store(task, caller);
+        }
         let topic = read.watched();
         if read.must_return(&self.view.store)
             || read.delta_call().is_some_and(|call| !self.is_in_step(call, &caller))

@@ -46,7 +46,7 @@ impl Agent {
                 ..
             }) => self.is_server(),
             RpcRequest::Api(api::Request {
-                operation: Operation::Operator(api::Operator::Ready),
+                operation: Operation::Operator(api::Operator::Ready | api::Operator::PreviewClaim),
                 ..
             }) => true,
             // A server forwards any other API request only if it is for the leader.
@@ -111,16 +111,18 @@ impl Agent {
     }
 
     /// Makes another attempt after a pause, if there is time left.
-    pub(super) fn retry(&mut self, task: Box<Task>) {
+    pub(super) fn retry(&mut self, mut task: Box<Task>) {
         if task.is_pinned || self.now >= task.until {
             return self.finish(task, Err(self.unavailable()));
         }
+        task.retried_at = Some(self.now);
         let at = self.now.plus_nanos(RETRY_INTERVAL).min(task.until);
         self.park(task, Wait::Retry, at);
     }
 
     /// Makes another attempt after a pause, whatever time is left.
-    pub(super) fn pause(&mut self, task: Box<Task>) {
+    pub(super) fn pause(&mut self, mut task: Box<Task>) {
+        task.retried_at = Some(self.now);
         self.park(task, Wait::Retry, self.now.plus_nanos(RETRY_INTERVAL));
     }
 
@@ -161,6 +163,7 @@ impl Agent {
             let mut request = request.clone();
             if let Operation::Read(read) = &mut request.operation {
                 read.wait = read.wait.saturating_sub(spent).max(1);
+                read.is_repeated |= task.retried_at.is_some();
             }
             return Arc::new(RpcRequest::Api(request));
         }
@@ -296,7 +299,8 @@ impl Agent {
             match self.resume(id) {
                 Some((task, Wait::Remote(remote))) => self.watch_call(task, remote),
                 Some((mut task, Wait::Change { .. })) => {
-                    task.until = self.now.plus_nanos(task.hold);
+                    (task.until, task.retried_at) =
+                        (self.now.plus_nanos(task.hold), Some(self.now));
                     self.attempt(task);
                 }
                 Some((task, _)) => self.attempt(task),

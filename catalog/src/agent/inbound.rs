@@ -17,6 +17,7 @@ use crate::rpc::{
     BackupCall, Credential, Hello, Message, Progress, RpcRequest, RpcResponse, Screen,
 };
 use crate::server;
+use crate::store::restore;
 
 /// How often a server of another datacenter is sent a sign of life while its pings wait behind a long frame.
 const PROGRESS_INTERVAL: u64 = 100 * MILLISECOND;
@@ -44,6 +45,8 @@ impl Agent {
         self.links.accepted.insert(
             link,
             Caller {
+                name: peer.name.clone(),
+                has_called: false,
                 server: peer.id,
                 place: peer.place,
                 can_fail_over,
@@ -79,7 +82,9 @@ impl Agent {
             self.reconnect();
         }
         let (datacenter, acl) = (self.datacenter.to_string(), self.acl.gate.policy());
-        let hello = Hello { datacenter, acl, awaits_restore: self.lacks_restore(), ..hello };
+        let (awaits_restore, origin) = (self.lacks_restore(), self.origin_for(&hello));
+        let origin = origin.cloned().map(Box::new);
+        let hello = Hello { datacenter, acl, awaits_restore, origin, ..hello };
         // Servers act on the greetings of a move, so an older one must not be the last on any of their links.
         let is_for_all = hello.halted_at.or(self.hello.halted_at).is_some();
         let callers = self.links.accepted.iter().filter(|(_, it)| it.server == 0 || is_for_all);
@@ -87,6 +92,12 @@ impl Agent {
             self.links.all_open().map(|(link, _)| link).chain(callers.map(|(link, _)| *link));
         self.outputs.extend(links.map(|link| Output::Send(link, Message::Hello(hello.clone()))));
         self.hello = hello;
+    }
+
+    /// The [`Hello::origin`] of this server when it has this greeting. A backup from before a move is one of its own cluster.
+    pub(super) fn origin_for(&self, hello: &Hello) -> Option<&restore::Origin> {
+        let is_own = |id| hello.cluster == Some(id) || hello.succeeds(Some(id));
+        self.view.store.origin(&self.datacenter, is_own)
     }
 
     /// Tells the clients whether this server reaches a leader, if that has changed.
@@ -122,11 +133,9 @@ impl Agent {
     }
 
     pub(super) fn on_inbound(&mut self, link: LinkId, message: Message) {
-        let Some(&Caller { server: from, place, can_fail_over, foreign, .. }) =
-            self.links.accepted.get(&link)
-        else {
-            return;
-        };
+        let Some(caller) = self.links.accepted.get_mut(&link) else { return };
+        caller.has_called |= matches!(message, Message::Call(..));
+        let Caller { server: from, place, can_fail_over, foreign, .. } = *caller;
         match message {
             Message::Raft(_) if self.links.holders.is_taken(from, place) => {}
             Message::Raft(bytes) if from != 0 => self.tell_server(server::Input::Raft(from, bytes)),

@@ -163,6 +163,9 @@ pub enum Input {
     /// The answer to [`Output::Login`].
     #[doc(hidden)]
     Login(login::Report),
+    /// Gossip has delivered the event of a [`Claim`](super::Claim) with this payload.
+    #[doc(hidden)]
+    Claim(Vec<u8>),
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.

@@ -11,7 +11,7 @@ use crate::replica::ClusterId;
 use crate::storage::Files;
 
 /// The file's name in the data directory.
-pub(super) const FILE: &str = "known-servers.json";
+pub const FILE: &str = "known-servers.json";
 
 /// A set of servers with its own data.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -34,11 +34,11 @@ impl Cluster {
 pub(super) struct KnownServers {
     /// On a client: the cluster that has its data.
     pub(super) own: Option<Cluster>,
-    /// On a client: the clusters from which its own was moved, recovered or copied.
+    /// On a client: the clusters from which its own was moved, recovered, restored or copied.
     pub(super) predecessors: BTreeSet<ClusterId>,
-    /// On a client: the other clusters that it has left.
-    pub(super) left: BTreeSet<ClusterId>,
-    /// On a client: the other clusters that have run beside its own.
+    /// On a client of Uwasa's servers: the node ids of the servers of Consul that it refuses.
+    pub(super) consul_servers: BTreeSet<String>,
+    /// On a client: the other clusters that it refuses. Most have run beside its own.
     pub(super) rivals: BTreeSet<ClusterId>,
     /// Addresses by name. A server keeps those of the others in the Raft configuration, and a client those of the servers of its
     /// own cluster that it has called.
@@ -59,11 +59,12 @@ impl KnownServers {
         let ids = |key: &str| {
             value[key].as_array().into_iter().flatten().filter_map(Value::as_u64).collect_tree()
         };
+        let node_ids = value["consul_servers"].as_array().into_iter().flatten();
         let consul = (value["consul"] == true).then_some(Cluster::Consul);
         Self {
             own: consul.or(value["cluster"].as_u64().map(Cluster::Uwasa)),
             predecessors: ids("predecessors"),
-            left: ids("left"),
+            consul_servers: node_ids.filter_map(|it| Some(it.as_str()?.to_owned())).collect_tree(),
             rivals: ids("rivals"),
             addresses: addresses.collect_tree(),
         }
@@ -76,10 +77,11 @@ impl KnownServers {
         if self.own == Some(Cluster::Consul) {
             value["consul"] = true.into();
         }
-        for (key, ids) in [("left", &self.left), ("predecessors", &self.predecessors)] {
-            if !ids.is_empty() {
-                value[key] = json!(ids);
-            }
+        if !self.consul_servers.is_empty() {
+            value["consul_servers"] = json!(self.consul_servers);
+        }
+        if !self.predecessors.is_empty() {
+            value["predecessors"] = json!(self.predecessors);
         }
         value.to_string()
     }
@@ -89,9 +91,7 @@ impl KnownServers {
         match cluster {
             _ if self.own == Some(cluster) => false,
             Cluster::Consul => self.own.is_none(),
-            Cluster::Uwasa(id) => {
-                [&self.predecessors, &self.left, &self.rivals].iter().all(|it| !it.contains(&id))
-            }
+            Cluster::Uwasa(id) => !self.predecessors.contains(&id) && !self.rivals.contains(&id),
         }
     }
 }
@@ -142,16 +142,26 @@ mod tests {
         assert_eq!(KnownServers::decode(known.encode().as_bytes()).own, Some(Cluster::Consul));
     }
 
+    /// A client of 0.1.7 wrote this file, after a migration from Consul and then a rebuild from a backup.
+    #[test]
+    fn the_format_with_the_servers_of_consul_opens() {
+        let file = include_str!("../../tests/data/known-servers-0.1.7.json");
+        let known = KnownServers::decode(file.as_bytes());
+        assert_eq!((known.consul_servers.len(), known.predecessors.len()), (1, 1));
+        assert_eq!(known.encode().parse::<Value>().ok(), file.parse().ok());
+    }
+
     /// A client of 0.1.6 wrote this file. It had left one cluster, followed a recovery of the next, and then met a third.
     #[test]
     fn the_format_with_left_clusters_opens() {
         let file = include_str!("../../tests/data/known-servers.json");
         let known = KnownServers::decode(file.as_bytes());
         assert_eq!(known.own, Some(Cluster::Uwasa(7_064_106_174_074_557_005)));
-        let others = [&known.left, &known.predecessors, &known.rivals];
-        assert_eq!(others.map(BTreeSet::len), [1; 3]);
-        assert!(!others.into_iter().flatten().any(|id| known.is_new(Cluster::Uwasa(*id))));
-        assert!(known.is_new(Cluster::Uwasa(10)));
-        assert_eq!(known.encode().parse::<Value>().ok(), file.parse().ok());
+        assert_eq!(known.predecessors, [17_860_252_072_340_215_340].into());
+        assert_eq!(known.rivals, [9_055_545_090_201_664_776].into());
+        assert_eq!(known.addresses["b1"].to_string(), "127.0.0.4:8300");
+        // A client no longer refuses a cluster merely because it has used it before.
+        assert!(known.is_new(Cluster::Uwasa(10_738_134_080_070_388_614)));
+        assert_eq!(KnownServers::decode(known.encode().as_bytes()), known);
     }
 }

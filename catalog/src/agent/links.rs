@@ -66,6 +66,9 @@ impl Open {
 
 /// The other end of an accepted link.
 pub(super) struct Caller {
+    pub(super) name: String,
+    /// It uses this server. A client that waits, or uses another cluster, only listens to the greetings.
+    pub(super) has_called: bool,
     /// 0 for a client.
     pub(super) server: ServerId,
     pub(super) place: Option<u64>,

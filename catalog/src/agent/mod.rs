@@ -11,6 +11,7 @@ mod balance;
 mod before_restore;
 mod cache;
 mod choice;
+mod claim_clients;
 mod claims;
 mod consul_servers;
 mod coordinates;
@@ -43,6 +44,7 @@ mod push;
 mod quota_tests;
 mod readiness;
 mod recent;
+mod repeated;
 mod response;
 pub mod restore;
 mod reverted;
@@ -65,9 +67,13 @@ pub use uwasa_core::trace::MemberStatus;
 
 pub use acl::{AclSettings, AgentTokens, DownPolicy, Gate};
 #[doc(hidden)]
+pub use choice::{Claim, ClaimError};
+#[doc(hidden)]
 pub use consul_servers::ConsulServer;
 pub use error::{CallError, ClusterError};
 pub use io::{Input, LinkId, Output, RequestId, Settings, VERSION};
+#[doc(hidden)]
+pub use known_servers::FILE as KNOWN_SERVERS_FILE;
 #[doc(hidden)]
 pub use load::{Meter, RateLimits};
 pub use members::Member;
@@ -369,6 +375,7 @@ impl Agent {
             Input::Cancel(id) => self.cancel(id),
             Input::BootstrapReset(id, index) => self.on_bootstrap_reset(id, index),
             Input::Login(report) => acl::continue_logins(self, report),
+            Input::Claim(payload) => self.on_claim(&payload),
             Input::Leave => self.begin_leave(),
             Input::GossipLeft => self.on_gossip_left(),
             Input::Server(output) => self.on_server_output(output),
@@ -537,7 +544,9 @@ impl Agent {
             // The log was set aside, so the cursors of subscribers are void.
             self.process_id = self.rng.next_u64();
         }
-        if self.hello.awaits_restore != self.lacks_restore() {
+        if self.hello.awaits_restore != self.lacks_restore()
+            || self.hello.origin.as_deref() != self.origin_for(&self.hello)
+        {
             self.set_hello(self.hello.clone());
         }
         self.measure_lag();

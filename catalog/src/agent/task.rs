@@ -130,6 +130,8 @@ pub(super) struct Task {
     pub(super) until: Instant,
     /// Whether `until` was already extended after a failed call.
     pub(super) was_extended: bool,
+    /// When it last had to look for a server again.
+    pub(super) retried_at: Option<Instant>,
     /// Whether a blocking query has done its waiting.
     pub(super) has_blocked: bool,
     /// A progress report has excepted its current call.
@@ -324,6 +326,7 @@ impl Agent {
             hold: self.hold(),
             until: self.now.plus_nanos(self.hold()),
             was_extended: false,
+            retried_at: None,
             has_blocked: false,
             is_listed: false,
             search: None,

@@ -123,6 +123,9 @@ pub struct Request {
     /// A secondary datacenter has sent it to its primary, which must not pass it on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) is_for_primary: bool,
+    /// The load report is to name every client of the server.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) lists_clients: bool,
     /// What to do.
     pub operation: Operation,
 }
@@ -218,6 +221,7 @@ impl Request {
             body_bytes: 0,
             translate_for,
             is_for_primary: false,
+            lists_clients: false,
             operation,
         }
     }

@@ -51,6 +51,9 @@ pub enum Operator {
     /// Whether the next server may be stopped. It never leaves its agent.
     #[doc(hidden)]
     Ready,
+    /// Which clients `consul operator claim-clients` may capture. It never leaves its agent.
+    #[doc(hidden)]
+    PreviewClaim,
 }
 
 /// What a server must do for an [`Operator`] request.
@@ -100,6 +103,7 @@ impl Operator {
             | Self::Peers
             | Self::Load
             | Self::Ready
+            | Self::PreviewClaim
             | Self::Configuration { stale: true } => Placement::Server,
             Self::Configuration { stale: false }
             | Self::RemoveById(_)
@@ -123,6 +127,7 @@ impl Operator {
             | Self::Verify
             | Self::Load
             | Self::Ready
+            | Self::PreviewClaim
             | Self::State => true,
             Self::RemoveById(_)
             | Self::RemoveByAddress(_)
@@ -158,6 +163,7 @@ impl Operator {
             Self::Verify => Ok((None, cluster.verdict_report(format))),
             Self::Load => Err(Error::Invalid("only an agent reports its load".to_owned())),
             Self::Ready => Err(Error::Invalid("only an agent reports its readiness".to_owned())),
+            Self::PreviewClaim => Err(Error::Invalid("only an agent knows its clients".to_owned())),
             Self::State => report(cluster.autopilot_state(version, timestamp)),
         };
         match decided {

@@ -73,6 +73,11 @@ pub struct Read {
     #[serde(default, skip_serializing_if = "is_default")]
     #[doc(hidden)]
     pub has_default_wait: bool,
+    /// The agent has sent this blocking query before, or has held it while it had no server. The servers may have been rebuilt
+    /// or rolled back meanwhile, so its index may be of another history.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[doc(hidden)]
+    pub is_repeated: bool,
     /// The caller wants the CA's roots in PEM. The agent that it has called converts them, so servers of any kind will do.
     #[serde(skip)]
     pub(crate) as_pem: bool,
@@ -179,6 +184,7 @@ impl Read {
             max_stale: None,
             cached: false,
             has_default_wait: true,
+            is_repeated: false,
             as_pem: false,
         }
     }

@@ -117,6 +117,7 @@ impl Operator {
             | Self::Autopilot
             | Self::Health
             | Self::State
+            | Self::PreviewClaim
             | Self::Load => Some(Access::Read),
             Self::RemoveById(_)
             | Self::RemoveByAddress(_)

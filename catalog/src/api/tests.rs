@@ -49,6 +49,7 @@ fn a_blocking_query_keeps_a_higher_index_from_another_server() {
             max_stale: None,
             cached: false,
             has_default_wait: false,
+            is_repeated: false,
             as_pem: false,
         };
         read.answer(&store, Format::new("dc1", false), QueryMeta::LEADER)

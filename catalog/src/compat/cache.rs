@@ -179,6 +179,7 @@ mod tests {
                 max_stale: None,
                 cached: true,
                 has_default_wait: false,
+                is_repeated: false,
                 as_pem: false,
             };
             Lookup::of(&Request::new(Operation::Read(read)), &Secret::NONE, "").unwrap().key

@@ -253,6 +253,7 @@ fn program(
         | AgentRequest::SetToken(..)
         | AgentRequest::Version
         | AgentRequest::FilteredMembers { .. }
+        | AgentRequest::ClaimClients
         | AgentRequest::AclReport => {
             return Plan::Answer(Response::empty(404));
         }

@@ -443,6 +443,11 @@ pub fn listed(errors: &[String]) -> String {
 pub(super) fn fire(ask: &mut Ask<'_>) -> Outcome {
     let event = event(ask, ask.name_or("Missing name")?)?;
     let Event { name, payload, node, service, tag } = &event;
+    if name == Event::CLAIM {
+        let text =
+            format!("The event name {name:?} is reserved: run consul operator claim-clients");
+        return Err(Response::text(400, text));
+    }
     let size = name.len() + payload.len() + node.len() + service.len() + tag.len();
     if size >= EVENT_BYTES_MAX {
         let what = format!(

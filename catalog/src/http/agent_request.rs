@@ -123,6 +123,9 @@ pub enum AgentRequest {
         /// A valid expression for [`schema::MEMBER`](crate::filter::schema::MEMBER).
         filter: String,
     },
+    /// Tells the waiting clients to use the cluster of this server.
+    #[doc(hidden)]
+    ClaimClients,
 }
 
 /// A user event with its filters.
@@ -138,4 +141,10 @@ pub struct Event {
     pub service: String,
     /// A regular expression for service tags; empty: all.
     pub tag: String,
+}
+
+impl Event {
+    /// The reserved name of the events of `consul operator claim-clients`.
+    #[doc(hidden)]
+    pub const CLAIM: &str = "_claim_clients";
 }

@@ -99,6 +99,7 @@ impl Ask<'_> {
             max_stale,
             cached,
             has_default_wait,
+            is_repeated: false,
             as_pem: false,
         }))
     }

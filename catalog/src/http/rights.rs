@@ -2,7 +2,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::target::{self, Params};
-use super::{AgentRequest, Request};
+use super::{AgentRequest, Event, Request};
 use crate::acl::{Authorizer, Denied, Resource, Right};
 
 /// What an [`AgentRequest`] needs.
@@ -19,6 +19,9 @@ pub enum Need<'a> {
     Local(Right<'a>),
     /// A right, if this agent or its servers have ACLs on.
     Cluster(Right<'a>),
+    /// Two rights, if this agent has ACLs on.
+    #[doc(hidden)]
+    Both(Right<'a>, Right<'a>),
 }
 
 impl Need<'_> {
@@ -31,6 +34,7 @@ impl Need<'_> {
             Self::Nothing | Self::Rows => Ok(()),
             Self::Own(right) => caller.require_own(right),
             Self::Local(right) | Self::Cluster(right) => caller.require(right),
+            Self::Both(one, other) => caller.require(one).and_then(|()| caller.require(other)),
         }
     }
 }
@@ -61,6 +65,9 @@ impl AgentRequest {
             Self::Host => Need::Local(Resource::Operator.read("")),
             Self::ForceLeave { .. } | Self::ForceLeaveWan { .. } => {
                 Need::Local(Resource::Operator.write(""))
+            }
+            Self::ClaimClients => {
+                Need::Both(Resource::Operator.write(""), Resource::Event.write(Event::CLAIM))
             }
             Self::AclReport => Need::Local(Resource::Acl.read("")),
             Self::Fire(event) => Need::Cluster(Resource::Event.write(&event.name)),

@@ -98,6 +98,7 @@ const ROUTES: &[Route] = &[
     Route("/v1/operator/keyring", "GET,POST,PUT,DELETE", agent::keyring),
     Route("/v1/operator/autopilot/configuration", "GET,PUT", autopilot::configuration),
     Route("/v1/operator/autopilot/state", GET, |ask| ask.operator(Operator::State)),
+    Route("/v1/operator/claim-clients", "GET,PUT", claim_clients),
     Route("/v1/operator/load", GET, |ask| ask.operator(Operator::Load)),
     Route("/v1/operator/usage", GET, |ask| ask.read(Query::Usage)),
     Route("/v1/operator/autopilot/health", GET, |ask| ask.operator(Operator::Health)),
@@ -156,6 +157,18 @@ fn remove_peer(ask: &mut Ask<'_>) -> Outcome {
         (Some(_), Some(_)) => "Must specify only one of ?id or ?address",
     };
     Err(Response::text(400, format!("Bad request: {wrong}")))
+}
+
+fn claim_clients(ask: &mut Ask<'_>) -> Outcome {
+    if let Some(dc) = ask.foreign_dc() {
+        let text = format!("A server claims clients only for its own cluster: ask one in {dc:?}");
+        return Err(Response::text(400, text));
+    }
+    if ask.method == GET {
+        ask.operator(Operator::PreviewClaim)
+    } else {
+        ask.agent(AgentRequest::ClaimClients)
+    }
 }
 
 /// The route of a path, and the rest of the path.

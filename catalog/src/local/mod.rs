@@ -361,6 +361,7 @@ impl Local {
                 self.note_displaced(&id, &former, &own.check.service_id);
             }
         }
+        own.run_early_if_critical(now, spread);
         self.checks.insert(own);
         self.changed(Item::Check(id.clone()));
         self.follow_local(&id, now);

@@ -176,7 +176,7 @@ impl Local {
             own.running = None;
             let counts = !std::mem::take(&mut own.is_redefined);
             if counts {
-                own.due = own.due.plus_nanos(nanos(own.spec.definition.interval)).max(now);
+                own.schedule_next_run(now);
             }
             counts
         });

@@ -13,6 +13,10 @@ pub(super) const MAINTENANCE: &str = "maintenance";
 const LASTING_FAILURE: u64 = 30 * SECOND;
 const LASTING_PROBES: i64 = 3;
 
+/// A check that begins critical keeps its service out of discovery, so it first runs within this time. The runs are spread over
+/// that time, because an agent may start with thousands of checks.
+const FIRST_RUN_MAX: u64 = SECOND;
+
 /// Whether a check has been critical for long enough to justify a step that cannot be undone.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) enum Failure {
@@ -41,6 +45,8 @@ pub(super) struct LocalCheck {
     bad: i64,
     /// When the check runs next, or when its TTL expires.
     pub(super) due: Instant,
+    /// The time from an early first run to the second one. It is random, so that the checks of an agent do not stay in step.
+    first_pause: Option<u64>,
     /// The number of the run in progress. Runs never overlap.
     pub(super) running: Option<u64>,
     /// The run in progress has an earlier definition, so its result is dropped.
@@ -90,6 +96,7 @@ impl LocalCheck {
             good: 0,
             bad: 0,
             due,
+            first_pause: None,
             running: None,
             is_redefined: false,
             is_announced: false,
@@ -107,6 +114,22 @@ impl LocalCheck {
         if !self.has_ttl() {
             (self.running, self.is_redefined) = (old.running, old.running.is_some());
         }
+    }
+
+    /// Moves the first run of a critical check into the first second. `spread` then staggers its second run instead.
+    pub(super) fn run_early_if_critical(&mut self, now: Instant, spread: u64) {
+        let definition = &self.spec.definition;
+        let runs = !matches!(definition.way, CheckKind::Ttl | CheckKind::Alias { .. });
+        if runs && self.check.status == CRITICAL && nanos(definition.interval) > FIRST_RUN_MAX {
+            self.due = now.plus_nanos(spread % FIRST_RUN_MAX);
+            self.first_pause = Some(spread);
+        }
+    }
+
+    /// Schedules the run after the one that has just ended.
+    pub(super) fn schedule_next_run(&mut self, now: Instant) {
+        let pause = self.first_pause.take().unwrap_or(nanos(self.spec.definition.interval));
+        self.due = self.due.plus_nanos(pause).max(now);
     }
 
     pub(super) fn is_defined_as(&self, spec: &CheckSpec) -> bool {

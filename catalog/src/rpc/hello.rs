@@ -8,6 +8,7 @@ use crate::acl::DefaultPolicy;
 use crate::entry::ServerId;
 use crate::replica::ClusterId;
 use crate::replica::bootstrap::Succession;
+use crate::store::restore::Origin;
 
 /// What this version adds to the protocol: see [`Hello::level`].
 pub const LEVEL: u32 = uwasa_server_types::LEVEL;
@@ -71,6 +72,10 @@ pub struct Hello {
     /// The sender's cluster has no data, and refuses requests until a backup of Consul is restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) awaits_restore: bool,
+    /// The cluster whose backup was last restored into the sender's. Only clients act on it: a restore into a test cluster must
+    /// not affect the servers of the original.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) origin: Option<Box<Origin>>,
 }
 
 impl Hello {

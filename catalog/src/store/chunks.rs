@@ -34,6 +34,7 @@ impl ChunkBudget {
         snapshot.listeners = self.pairs(store.services.listeners.unweighed());
         snapshot.autopilot = store.autopilot.take().as_deref().copied();
         snapshot.ca = store.ca.take().as_deref().cloned();
+        snapshot.origins = std::mem::take(&mut store.restores.origins);
         snapshot.checks = self.rows(store.checks.rows.unweighed());
         snapshot.check_definitions = self.pairs(store.checks.definitions.unweighed());
         snapshot.check_timings = self.pairs(&mut store.checks.timings);

@@ -29,6 +29,7 @@ impl Store {
         let mut rows = Snapshot::of(self);
         // Replicas may differ in these after a rolling upgrade, since earlier releases skip them or keep them otherwise.
         (rows.at, rows.restored, rows.staged) = (0, None, None);
+        rows.origins.clear();
         rows.check_timings.clear();
         rows.lock_delays.clear();
         let mut hasher = Hasher(Xxh3Default::new());

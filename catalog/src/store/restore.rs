@@ -5,6 +5,7 @@
 
 mod backup;
 pub mod consul;
+pub(super) mod origin;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,8 @@ use super::{ApplyError, Snapshot, Store};
 use crate::entry;
 use crate::mutant::{Mutant, Planted};
 pub use backup::{Backup, read_backup};
+#[doc(hidden)]
+pub use origin::Origin;
 
 /// The first byte of a log entry that holds a [`Step`].
 pub(crate) const TAG: u8 = 0xf3;
@@ -89,6 +92,8 @@ impl<Rows> Staged<Rows> {
 pub(super) struct Restores {
     pub(super) last: Option<Committed>,
     pub(super) staged: Option<Staged<Store>>,
+    /// Where the restored backups came from, oldest first.
+    pub(super) origins: Vec<Origin>,
 }
 
 fn superseded() -> ApplyError {
@@ -179,8 +184,10 @@ impl Store {
         Ok(())
     }
 
-    fn replace_rows(&mut self, rows: Self, last: Option<Committed>) {
-        let restores = Restores { last, staged: None };
+    fn replace_rows(&mut self, mut rows: Self, last: Option<Committed>) {
+        let mut origins = std::mem::take(&mut self.restores.origins);
+        origin::append(&mut origins, std::mem::take(&mut rows.restores.origins));
+        let restores = Restores { last, staged: None, origins };
         *self = Self { index: self.index, at: self.at, restores, ..rows };
         self.loaded();
         self.replaced();

@@ -15,7 +15,7 @@ use super::key_tree::KeyTree;
 use super::kv::Row;
 use super::nodes::NodeRow;
 use super::queries::QueryRow;
-use super::restore::{Committed, Staged};
+use super::restore::{Committed, Origin, Staged, origin};
 use super::services::ServiceRow;
 use super::sessions::SessionRow;
 use super::{AutopilotRow, Store};
@@ -75,6 +75,8 @@ pub struct Snapshot {
     pub(super) restored: Option<Committed>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) staged: Option<Staged<Self>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) origins: Vec<Origin>,
 }
 
 /// Snapshots in the single-server format have no term.
@@ -116,6 +118,7 @@ impl Snapshot {
         self.check_timings.append(&mut other.check_timings);
         self.autopilot = other.autopilot.or(self.autopilot);
         self.ca = other.ca.or(self.ca.take());
+        self.origins.append(&mut other.origins);
         match (&mut self.staged, other.staged) {
             (Some(staged), Some(more)) => staged.rows.join(*more.rows),
             (staged @ None, more) => *staged = more,
@@ -191,6 +194,7 @@ impl Snapshot {
             autopilot: store.autopilot(),
             ca: store.ca.as_deref().cloned(),
             restored: store.restores.last,
+            origins: store.restores.origins.clone(),
             staged: store
                 .restores
                 .staged
@@ -326,6 +330,7 @@ impl Store {
         self.load_acls(snapshot.acls);
         self.autopilot = snapshot.autopilot.map(Into::into).or(self.autopilot.take());
         self.ca = snapshot.ca.map(Into::into).or(self.ca.take());
+        origin::append(&mut self.restores.origins, snapshot.origins);
         if let Some(more) = snapshot.staged {
             let staged = self.restores.staged.get_or_insert_with(|| more.with(Self::default()));
             staged.rows.load(*more.rows);

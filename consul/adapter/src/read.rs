@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use uuid::Uuid;
-use uwasa_catalog::api::{self, Body, Format, Query, Read, Reply, Request, Selection};
+use uwasa_catalog::api::{self, Body, Consistency, Format, Query, Read, Reply, Request, Selection};
 use uwasa_catalog::store::ORIGIN;
 use uwasa_catalog::store::restore::consul::object::map;
 use uwasa_catalog::store::restore::consul::values::Fields;
@@ -75,6 +75,25 @@ pub(crate) async fn run(
     (reply.read, reply.is_filtered) =
         (Some((answer.index(), answer.meta())), answer.is("ResultsFilteredByACLs"));
     Ok(reply)
+}
+
+/// Runs a blocking query that the agent has repeated. Consul's servers would let it wait for an index from before their rebuild
+/// or rollback, so the leader is first asked for the current index.
+pub(crate) async fn repeat(
+    caller: Caller<'_>,
+    request: &Request,
+    read: &Read,
+) -> Result<Reply, Error> {
+    let consistency = match caller.consistency {
+        Consistency::Stale => Consistency::Leader,
+        asked => asked,
+    };
+    let leader = Caller { consistency, max_stale: None, ..caller.at_once() };
+    match run(leader, request, read).await {
+        Ok(reply) if reply.read.is_some_and(|(index, _)| index != read.index) => Ok(reply),
+        // A stale query needs no leader, and any other gets its error from the second call.
+        _ => run(caller, request, read).await,
+    }
 }
 
 /// Only named fields are passed on, because the row has one for the key.

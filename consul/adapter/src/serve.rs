@@ -34,7 +34,16 @@ async fn run(caller: Caller<'_>, request: &RpcRequest) -> Result<RpcResponse, Er
     match request {
         RpcRequest::Api(request) => match &request.operation {
             Operation::Read(read) => match &read.query {
+                // The servers may have been rebuilt with lower indexes since the view got its rows.
+                Query::Delta(call) if read.is_repeated => {
+                    Box::pin(views::step(caller.reading(read).at_once(), call)).await
+                }
                 Query::Delta(call) => Box::pin(views::step(caller.reading(read), call)).await,
+                _ if read.is_repeated => {
+                    Box::pin(read::repeat(caller.reading(read), request, read))
+                        .await
+                        .map(RpcResponse::Api)
+                }
                 _ => Box::pin(read::run(caller.reading(read), request, read))
                     .await
                     .map(RpcResponse::Api),

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use uwasa_agent::event::AgentEvent;
 use uwasa_agent::go::base64;
 use uwasa_catalog::acl::{Resource, Secret};
-use uwasa_catalog::agent::ClusterError;
+use uwasa_catalog::agent::{Claim, ClusterError};
 use uwasa_catalog::api::{self, Reply};
 use uwasa_catalog::http::{Event, Response, filtered};
 use uwasa_catalog::local::Local;
@@ -63,6 +63,12 @@ struct Received {
     ltime: u64,
     /// The index of a list that ends with this event.
     index: u64,
+}
+
+/// The payload of an event that the agent acts on itself, and hides from lists and watches.
+pub(crate) enum Internal {
+    Exec(Vec<u8>),
+    Claim(Vec<u8>),
 }
 
 /// The recent events that matched this agent.
@@ -119,8 +125,8 @@ fn outgoing(event: &Event, id: String) -> (String, Bytes, Value) {
 }
 
 impl Events {
-    /// Records a gossip event if its filters match this agent. An exec event is not recorded; its payload is returned.
-    pub(crate) fn receive(&self, event: &AgentEvent, local: &Local) -> Option<Vec<u8>> {
+    /// Records a gossip event if its filters match this agent. An internal event is returned instead.
+    pub(crate) fn receive(&self, event: &AgentEvent, local: &Local) -> Option<Internal> {
         let AgentEvent::User { ltime, name, payload, .. } = event else { return None };
         let name = name.strip_prefix(EVENT_PREFIX)?;
         let message = serde_json::from_slice::<Message>(payload).ok().or_else(|| {
@@ -144,8 +150,10 @@ impl Events {
         if !here {
             return None;
         }
-        if name == EXEC_EVENT {
-            return Some(message.payload);
+        match name {
+            EXEC_EVENT => return Some(Internal::Exec(message.payload)),
+            Event::CLAIM => return Some(Internal::Claim(message.payload)),
+            _ => {}
         }
         self.received.send_modify(|received| {
             received.push_back(Received { name: name.to_owned(), message, ltime: *ltime, index });
@@ -180,6 +188,26 @@ pub(crate) async fn fire(
         }
     };
     fired.map_or_else(|error| Response::text(500, error), |()| Response::json(&shown, pretty))
+}
+
+/// Answers `PUT /v1/operator/claim-clients` when the last event of the claim has been broadcast.
+pub(crate) async fn claim_clients(agent: &Agent) -> Response {
+    let payload = match agent.driver.with(|agent, _| agent.new_claim()) {
+        Ok(claim) => claim.encode().into(),
+        Err(error) => return Response::text(400, error.to_string()),
+    };
+    let event = Event { name: Event::CLAIM.to_owned(), payload, ..Event::default() };
+    for number in 0..Claim::EVENTS {
+        if number > 0 {
+            tokio::time::sleep(Claim::INTERVAL).await;
+        }
+        let (name, payload, _) = outgoing(&event, crate::rng::id().to_string());
+        if let Err(error) = broadcast(agent, &name, payload).await {
+            return Response::text(500, error);
+        }
+    }
+    tracing::info!(target: "agent", "this server has claimed the waiting clients for its cluster");
+    Response::empty(200)
 }
 
 /// Consul's agents read only their own format.

@@ -11,6 +11,7 @@ use uwasa_catalog::agent::{ConsulServer, Input, Member};
 use uwasa_catalog::entry::Coordinate;
 
 use super::Agent;
+use super::events::Internal;
 use crate::config::Config;
 
 /// Most queued gossip events of each subscription. The next scan makes up for a lost member event.
@@ -85,10 +86,10 @@ pub(crate) async fn follow(agent: &Arc<Agent>, on_exec: fn(&Arc<Agent>, &[u8])) 
                 None => return,
                 Some(AgentEvent::Members { kind, members }) => pass_on(&agent, *kind, members),
                 Some(event) => {
-                    if let Some(command) =
-                        agent.with_local(|local, _| agent.events.receive(event, local))
-                    {
-                        on_exec(&agent, &command);
+                    match agent.with_local(|local, _| agent.events.receive(event, local)) {
+                        Some(Internal::Exec(command)) => on_exec(&agent, &command),
+                        Some(Internal::Claim(claim)) => agent.driver.handle(Input::Claim(claim)),
+                        None => {}
                     }
                 }
             }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use uwasa_catalog::acl::{Resource, Right, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::agent::keyring::KeyOp;
+use uwasa_catalog::http::Event;
 use uwasa_catalog::rpc::{GossipCall, RpcRequest, RpcResponse};
 use uwasa_core::rng::Rng;
 use uwasa_core::wire::seal::Sealer;
@@ -42,9 +43,10 @@ impl Call {
     /// The right that it needs; `None` if it is public.
     pub(crate) fn need(&self) -> Option<Right<'_>> {
         Some(match self {
-            // Other names are no user events, and may be Serf's own.
+            // Other names are no user events, and may be Serf's own. An agent of an earlier release does not reserve the claim's.
             Self::Fire { name, .. } => name
                 .strip_prefix(EVENT_PREFIX)
+                .filter(|name| *name != Event::CLAIM)
                 .map_or(Resource::Acl.write(""), |name| Resource::Event.write(name)),
             Self::Keyring(KeyOp::List) | Self::LanKeys(KeyOp::List) => Resource::Keyring.read(""),
             Self::Keyring(_) | Self::LanKeys(_) => Resource::Keyring.write(""),

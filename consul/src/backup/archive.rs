@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 use uwasa_catalog::entry::EncodingError;
 use uwasa_catalog::store::restore::consul::{self, Inventory, StateError};
-use uwasa_catalog::store::restore::{Backup, read_backup};
+use uwasa_catalog::store::restore::{Backup, Origin, read_backup};
 use uwasa_catalog::store::{Snapshot, Store};
 
 use super::gzip::Members;
@@ -55,6 +55,17 @@ pub(crate) struct Contents {
     pub(crate) meta: Value,
     /// Of a backup in Consul's format: what was read, and what was left out.
     pub(crate) inventory: Option<Inventory>,
+}
+
+impl Contents {
+    /// The cluster of which the backup was made; `None` for a backup of 0.1.6 or earlier.
+    pub(crate) fn origin(&self) -> Option<Origin> {
+        if let Some(inventory) = &self.inventory {
+            return inventory.origin().cloned();
+        }
+        let cluster = u64::from_str_radix(self.meta["ClusterID"].as_str()?, 16).ok()?;
+        Some(Origin::new(self.meta["Datacenter"].as_str()?, cluster))
+    }
 }
 
 fn cause(error: &io::Error) -> String {
@@ -111,13 +122,19 @@ impl<R: Read> Read for Tally<R> {
     }
 }
 
-/// Writes a backup of a store.
+/// Writes a backup of a store. Its datacenter and cluster id go into `meta.json`, where earlier releases ignore them.
 ///
 /// # Errors
 /// Those of the writer.
-pub(crate) fn write(store: &Store, out: impl Write) -> io::Result<()> {
+pub(crate) fn write(
+    store: &Store,
+    (datacenter, cluster): (&str, Option<u64>),
+    out: impl Write,
+) -> io::Result<()> {
     let state = Backup::of(store);
-    pack(store.modify_index(), &|out| state.write(out), out)
+    let meta =
+        json!({"Datacenter": datacenter, "ClusterID": cluster.map(|id| format!("{id:016x}"))});
+    pack(store.modify_index(), meta, &|out| state.write(out), out)
 }
 
 /// Writes a backup that HashiCorp's Consul restores.
@@ -132,14 +149,17 @@ pub(crate) fn write_for_consul(
     let inventory = std::cell::Cell::default();
     pack(
         store.modify_index(),
+        json!({}),
         &|out| consul::write(store, datacenter, out).map(|written| inventory.set(written)),
         out,
     )?;
     Ok(inventory.take())
 }
 
+/// `meta` has the fields of `meta.json` that Consul's backups lack.
 fn pack(
     index: u64,
+    mut meta: Value,
     state: &dyn Fn(&mut dyn Write) -> io::Result<()>,
     out: impl Write,
 ) -> io::Result<()> {
@@ -148,7 +168,10 @@ fn pack(
     state(&mut counted)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let id = format!("1-{index}-{}", now.as_millis());
-    let meta = json!({"Version": 1, "ID": id, "Index": index, "Term": 1, "Size": counted.bytes});
+    meta["ID"] = id.into();
+    for (name, value) in [("Version", 1), ("Index", index), ("Term", 1), ("Size", counted.bytes)] {
+        meta[name] = value.into();
+    }
     let mut gzip = flate2::write::GzEncoder::new(out, flate2::Compression::fast());
     let mut add = |name: &str, size: u64, content: &dyn Fn(&mut dyn Write) -> io::Result<()>| {
         let mut header = tar::Header::new_gnu();
@@ -289,9 +312,29 @@ mod tests {
     }
 
     #[test]
+    fn a_backup_names_the_cluster_that_has_made_it() {
+        for cluster in [None, Some(7), Some(u64::MAX)] {
+            let mut archive = Vec::new();
+            write(&Store::default(), ("dc2", cluster), &mut archive).unwrap();
+            let origin = read(&archive[..], |_, _| true).unwrap().origin();
+            assert_eq!(origin, cluster.map(|it| Origin::new("dc2", it)));
+        }
+    }
+
+    #[test]
+    fn a_backup_of_consul_names_the_node_ids_of_its_servers() {
+        let archive = include_bytes!("../../tests/data/from-consul/shop.snap");
+        let origin = json!(read(&archive[..], |_, _| true).unwrap().origin());
+        assert_eq!(origin["cluster"], Value::Null);
+        let ids: Vec<uuid::Uuid> =
+            serde_json::from_value(origin["consul_servers"].clone()).unwrap();
+        assert_eq!(ids.len(), 1, "{origin}");
+    }
+
+    #[test]
     fn gzip_may_have_several_members_and_padding() {
         let (mut archive, mut tar, mut parts) = (Vec::new(), Vec::new(), Vec::new());
-        write(&Store::default(), &mut archive).unwrap();
+        write(&Store::default(), ("dc1", None), &mut archive).unwrap();
         Members::new(&archive[..]).read_to_end(&mut tar).unwrap();
         for part in tar.chunks(700).chain([&[][..]]) {
             flate2::read::GzEncoder::new(part, flate2::Compression::fast())
@@ -306,7 +349,7 @@ mod tests {
     #[test]
     fn a_backup_that_is_cut_off_anywhere_is_refused() {
         let mut archive = Vec::new();
-        write(&Store::default(), &mut archive).unwrap();
+        write(&Store::default(), ("dc1", None), &mut archive).unwrap();
         assert_eq!(read(&archive[..], |_, _| true).unwrap().meta["Version"], 1);
         for end in 0..archive.len() {
             let error = read(&archive[..end], |_, _| true).unwrap_err().to_string();

@@ -89,7 +89,16 @@ async fn run(
 ) -> Result<Vec<String>, Failure> {
     let (sender, mut chunks) = mpsc::channel(2);
     let mut unpacking = tokio::task::spawn_blocking(move || {
-        archive::read(upload, |bytes, chunk| sender.blocking_send((bytes, chunk)).is_ok())
+        let mut size = 0;
+        let contents = archive::read(upload, |bytes, chunk| {
+            size = bytes;
+            sender.blocking_send((bytes, chunk)).is_ok()
+        })?;
+        if let Some(origin) = contents.origin() {
+            // This fails only if the restore has ended, which reports its own error.
+            let _ = sender.blocking_send((size, origin.into_chunk()));
+        }
+        Ok::<_, ArchiveError>(contents)
     });
     let mut restore = Restore::new(rng::id()).in_datacenter(datacenter);
     let (mut next, mut unpacked) = (Next::Read, Ok(Ok(None)));

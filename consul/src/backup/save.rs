@@ -89,15 +89,16 @@ impl io::Write for Sink {
 }
 
 /// Makes a backup of the own state.
-fn make(store: Arc<Store>) -> Result<Download, Error> {
+fn make(agent: &Agent, store: Arc<Store>) -> Result<Download, Error> {
     let busy = || Error::Busy(format!("{AT_ONCE} backups are being made: try again later"));
     let (slot, transfer) = SAVING.admit().ok_or_else(busy)?;
     let (sender, chunks) = mpsc::channel(AHEAD);
-    let index = store.modify_index();
+    let (index, datacenter) = (store.modify_index(), agent.config.datacenter.clone());
+    let cluster = agent.driver.with(|agent, _| agent.hello().cluster);
     tokio::task::spawn_blocking(move || {
         let (_slot, mut sink) = (slot, Sink(transfer, sender));
         let out = BufWriter::with_capacity(CHUNK_BYTES, &mut sink);
-        archive::write(&store, out).and_then(|()| sink.send(&[]))
+        archive::write(&store, (&datacenter, cluster), out).and_then(|()| sink.send(&[]))
     });
     Ok(Download { index, chunks })
 }
@@ -159,7 +160,7 @@ pub(crate) async fn save(
     }
     let response = result.map_err(failed)?;
     if let Some(store) = response.store() {
-        return make(Arc::clone(store));
+        return make(agent, Arc::clone(store));
     }
     match (response.link(), response.render()) {
         (Some(from), RpcResponse::Download { id, index }) => {

@@ -28,6 +28,8 @@ pub(super) enum CliError {
     #[error(transparent)]
     Acl(#[from] AclError),
     #[error(transparent)]
+    Claim(#[from] super::claim_clients::ClaimError),
+    #[error(transparent)]
     DataDir(#[from] super::data_dir::DataDirError),
     #[error(transparent)]
     Debug(#[from] super::debug::DebugError),

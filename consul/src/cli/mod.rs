@@ -5,6 +5,7 @@ mod agents;
 mod api;
 mod call;
 mod catalog;
+mod claim_clients;
 mod container;
 mod data_dir;
 mod debug;

@@ -102,6 +102,7 @@ pub(super) async fn run(
         AgentRequest::Events { name, index, wait } => {
             events::list(agent, &name, (index, time(wait)), token, pretty).await.into()
         }
+        AgentRequest::ClaimClients => events::claim_clients(agent).await.into(),
         AgentRequest::ListKeys => {
             list_keys(agent, keyring::run(agent, KeyOp::List, token).await, pretty)
         }

@@ -119,6 +119,9 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
         let health = agent.driver.with(|agent, now| agent.cluster(now)).health();
         gauges.push(("autopilot.healthy", health.is_healthy.into()));
         gauges.push(("autopilot.failure_tolerance", health.failure_tolerance as u64));
+    } else {
+        let is_waiting = agent.driver.with(|agent, _| agent.waits_for_cluster());
+        gauges.push(("client.waiting_for_cluster", is_waiting.into()));
     }
     gauges.extend(agent.driver.with(|agent, _| agent.gauges()));
     gauges.extend(agent.driver.pool().gauges());

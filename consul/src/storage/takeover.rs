@@ -91,8 +91,8 @@ fn files(dir: &Path) -> Result<Vec<PathBuf>, Error> {
 /// Consul has run on a data directory after Uwasa.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "Consul seems to have used {} after Uwasa, which would serve its own older data. To take over Consul's, delete local/, uwasa/, \
-     known-servers.json and a server's server/ there while Uwasa is stopped: see docs/consul/migration.md", .0.display()
+    "Consul seems to have used {} after Uwasa, which would serve its own older data. To take over Consul's, delete local/, uwasa/ \
+     and a server's server/ there while Uwasa is stopped: see docs/consul/migration.md", .0.display()
 )]
 pub(crate) struct Outdated(PathBuf);
 
@@ -111,6 +111,11 @@ pub(crate) fn run(data_dir: &Path) -> Result<(), Error> {
         return Ok(());
     }
     let Found { records, problems } = read(data_dir)?;
+    // Consul has run here since Uwasa wrote this file, so the cluster that it names need not be this node's any more.
+    let known_servers = data_dir.join(uwasa_catalog::agent::KNOWN_SERVERS_FILE);
+    if known_servers.exists() {
+        fs::remove_file(&known_servers).map_err(failed("remove", &known_servers))?;
+    }
     let copies = data_dir.join(COPIES);
     fs::create_dir_all(copies.join("serf")).map_err(failed("create", &copies))?;
     for name in SHARED.into_iter().filter(|name| data_dir.join(name).exists()) {

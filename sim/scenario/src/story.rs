@@ -160,6 +160,7 @@ fn action_words(
         ActionKind::RequestRecovery => (format!("recovery requested on {who}"), "", "recoveries"),
         ActionKind::Recover => (format!("recovery from {who}"), "", "recoveries"),
         ActionKind::ConfirmMove => (format!("move of {who} confirmed"), "", "confirmed moves"),
+        ActionKind::ClaimClients => (format!("{who} claims the clients"), "", "claims"),
         ActionKind::Diverge => (format!("state of {who} diverges"), "", "divergences"),
         ActionKind::Verify => ("states verified".into(), "", "verifications"),
         ActionKind::AskReady => {

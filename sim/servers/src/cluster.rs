@@ -9,6 +9,7 @@ mod admin;
 mod app;
 mod application;
 mod certificates;
+mod choice;
 mod commands;
 mod direct;
 mod disk;
@@ -121,6 +122,8 @@ enum Event {
         host: NodeIndex,
         action: u32,
     },
+    /// A server fires the next event of its claim.
+    Claim(NodeIndex),
     /// The tool that keeps the tokens of a host looks at them.
     Provision(NodeIndex),
     /// An agent looks at its certificate or its CA.
@@ -170,8 +173,8 @@ pub(crate) struct Cluster {
     gateway: Option<Gateway>,
     clients: Vec<Client>,
     operators: Vec<Operator>,
-    /// The encoded backups, by their position in the plan.
-    backups: BTreeMap<u32, Vec<u8>>,
+    /// The backups, by their position in the plan.
+    backups: BTreeMap<u32, operator::Archive>,
     /// What each `roll_back_disk` will put back, by action and host.
     images: BTreeMap<(u32, NodeIndex), admin::Image>,
     late_frames: wire::LateFrames,
@@ -270,6 +273,7 @@ impl Cluster {
             Event::Batch { host, action } => self.run_batch(host, action),
             Event::Strike { fault, host } => self.begin_aimed(fault, host),
             Event::AskReady { host, action } => self.ask_ready(host, action),
+            Event::Claim(host) => self.fire_claim(host),
             Event::Provision(host) => self.provision(host),
             Event::CertificateTick(host) => self.tick_certificates(host),
             Event::Certificate(host, step) => self.give(host, host::Task::Certificate(step)),

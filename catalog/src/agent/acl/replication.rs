@@ -140,6 +140,7 @@ impl Agent {
             max_stale: None,
             cached: false,
             has_default_wait: false,
+            is_repeated: false,
             as_pem: false,
         };
         let mut request = api::Request::new(Operation::Read(read));

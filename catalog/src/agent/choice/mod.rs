@@ -4,6 +4,7 @@
 //! [`rules::choose`] decides, from what the client remembers and what the [`Survey`] has heard. A [`Chooser`] keeps those two up to
 //! date, and observes the servers that the client does not call.
 
+mod claim;
 mod doubt;
 mod rules;
 mod survey;
@@ -18,6 +19,8 @@ use super::known_servers::{Cluster, KnownServers};
 use super::links::Links;
 use super::{Input, LinkId, Member, Output};
 use crate::rpc::{Hello, Message};
+use claim::LastClaim;
+pub use claim::{Claim, ClaimError};
 use rules::{Choice, Scene};
 use survey::{LEADER_TIMEOUT, Survey};
 
@@ -50,6 +53,7 @@ pub(super) struct Chooser {
     /// The other clusters that the log has named.
     logged: BTreeSet<Cluster>,
     warn_at: Option<Instant>,
+    last_claim: LastClaim,
 }
 
 impl Chooser {
@@ -72,6 +76,11 @@ impl Chooser {
     /// Why the client does not use a cluster that runs, and the remedy.
     pub(super) fn doubt(&self) -> Option<String> {
         self.choice.doubt().map(ToString::to_string)
+    }
+
+    /// Whether the client has a [`Self::doubt`].
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.choice.doubt().is_some()
     }
 
     /// The name of the server that this link observes.
@@ -185,12 +194,11 @@ impl Chooser {
         }
     }
 
-    /// The clusters with data beside the chosen one, each with the name of one of its servers.
-    fn others(&self) -> Vec<(Cluster, String)> {
+    /// The clusters with data beside `chosen` and the client's own, each with the name of one of its servers.
+    fn others(&self, chosen: Option<Cluster>) -> Vec<(Cluster, String)> {
         let seen = self.scene.clusters.iter().filter(|it| !it.awaits_restore);
         let seen = seen.filter_map(|it| Some((it.cluster, it.servers.first()?)));
         let reported = self.survey.reported().map(|(id, name)| (Cluster::Uwasa(id), name));
-        let chosen = self.choice.cluster();
         let is_other =
             |cluster| chosen.is_some_and(|it| it != cluster) && Some(cluster) != self.memory.own;
         let others = reported.chain(seen).filter(|(cluster, _)| is_other(*cluster));
@@ -200,7 +208,7 @@ impl Chooser {
     /// Returns whether there was a new one.
     fn log_other_clusters(&mut self) -> bool {
         let known = self.logged.len();
-        for (cluster, name) in self.others() {
+        for (cluster, name) in self.others(self.choice.cluster()) {
             if self.logged.insert(cluster) {
                 tracing::warn!(
                     target: "agent",
@@ -215,28 +223,58 @@ impl Chooser {
     /// The chosen cluster has answered a sync, and has a leader. That makes it the client's own.
     pub(super) fn confirm(&mut self, now: Instant) {
         let Some(chosen) = self.choice.cluster() else { return };
-        let rivals = self.others();
-        let memory = &mut self.memory;
-        let before = memory.own.replace(chosen);
-        if before != Some(chosen) {
-            memory.left.extend(before.and_then(Cluster::id));
-            memory.addresses.clear();
-            self.served = None;
+        self.bind(chosen);
+        self.served = Some((self.served.map_or(now, |it| it.0), now));
+    }
+
+    /// Takes an event of a claim. Returns whether the client has made the claimed cluster its own.
+    pub(super) fn on_claim(&mut self, claim: Claim, now: Instant) -> bool {
+        if !self.is_waiting() || !self.last_claim.is_confirmed_by(claim, now) {
+            return false;
         }
-        let own = self.scene.clusters.iter().filter(|it| it.cluster == chosen);
-        memory.predecessors.extend(own.flat_map(|it| &it.predecessors));
-        memory.left.retain(|id| Some(*id) != chosen.id() && !memory.predecessors.contains(id));
-        memory.rivals.retain(|id| Some(*id) != chosen.id());
-        let rivals = rivals.into_iter().filter(|(cluster, _)| memory.is_new(*cluster));
-        let rivals = Vec::from_iter(rivals.filter_map(|(cluster, _)| cluster.id()));
-        memory.rivals.extend(rivals);
-        let servers = &self.survey.servers;
+        let (claimed, former) = (claim.cluster(), self.memory.own);
+        let Some(found) = self.scene.clusters.iter().find(|it| it.cluster == claimed) else {
+            tracing::warn!(target: "agent", "a cluster has claimed this agent, which reaches none of its servers: open their server port, and repeat the command");
+            return false;
+        };
+        let servers = found.servers.join(", ");
+        tracing::info!(target: "agent", "the cluster of {servers} has claimed this agent, which refuses the other clusters from now on");
+        self.memory.rivals.extend(former.and_then(Cluster::id));
+        self.bind(claimed);
+        true
+    }
+
+    /// Makes a cluster the client's own, and remembers the clusters that it refuses from now on.
+    fn bind(&mut self, chosen: Cluster) {
+        let others = self.others(Some(chosen));
+        let (memory, survey) = (&mut self.memory, &self.survey);
+        let Some(sighting) = self.scene.clusters.iter().find(|it| it.cluster == chosen) else {
+            return;
+        };
+        if memory.own != Some(chosen) {
+            // If the operator has put a refused cluster in the place of the client's own, that one is the wrong one now.
+            let replaced = memory.own.filter(|_| sighting.is_wrong(memory));
+            memory.rivals.extend(replaced.and_then(Cluster::id));
+            // The predecessors of the former cluster stay retired, but need not be related to the new one.
+            memory.rivals.append(&mut memory.predecessors);
+            memory.addresses.clear();
+            (memory.own, self.served) = (Some(chosen), None);
+        }
+        memory.predecessors.extend(&sighting.predecessors);
+        memory.rivals.extend(others.iter().filter_map(|(cluster, _)| cluster.id()));
+        memory.rivals.retain(|id| Some(*id) != chosen.id() && !memory.predecessors.contains(id));
+        if chosen == Cluster::Consul {
+            memory.consul_servers.clear();
+        } else {
+            let retired = survey.consul_servers.iter().chain(&sighting.consul_servers);
+            memory.consul_servers.extend(retired.cloned());
+        }
+        let suits =
+            |name: &String| survey.servers.get(name).is_some_and(|it| it.suits(Some(chosen)));
+        memory.addresses.retain(|name, _| suits(name));
         memory
             .addresses
-            .retain(|name, _| servers.get(name).is_some_and(|it| it.suits(Some(chosen))));
-        let members = self.survey.members_of(chosen);
-        memory.addresses.extend(members.map(|(name, it)| (name.clone(), it.addr)));
-        self.served = Some((self.served.map_or(now, |it| it.0), now));
+            .extend(survey.members_of(chosen).map(|(name, it)| (name.clone(), it.addr)));
     }
 }
 

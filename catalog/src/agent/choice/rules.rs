@@ -1,4 +1,8 @@
-//! The one decision about which cluster a client uses. docs/consul/two-clusters.md has it as a table.
+//! The one decision about which cluster a client uses. docs/consul/two-clusters.md explains its three rules to operators:
+//!
+//! 1. A client keeps its own cluster while that has a live server. Otherwise it uses the cluster that it finds.
+//! 2. It refuses a cluster that it knows to be the wrong one, unless that has taken the place of its own.
+//! 3. Of several clusters, it uses the only one with a leader, unless another may succeed that one. Otherwise it waits.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +18,12 @@ pub(super) struct Sighting {
     pub(super) servers: Vec<String>,
     /// It has shown this client no leader for longer than an election takes.
     pub(super) is_down: bool,
-    /// The clusters from which it was moved, recovered or copied.
+    /// The ids that its data directories had before they were moved, recovered or copied.
+    pub(super) former_ids: BTreeSet<ClusterId>,
+    /// Those, and the cluster whose backup it has restored.
     pub(super) predecessors: BTreeSet<ClusterId>,
+    /// Node ids of Consul's servers: the live ones if this cluster is Consul's, and else those whose backup it has restored.
+    pub(super) consul_servers: BTreeSet<String>,
     /// It has no data yet, and waits for a backup of Consul.
     pub(super) awaits_restore: bool,
     /// Its servers have the names and addresses of all those that the client remembers of its own cluster.
@@ -23,13 +31,30 @@ pub(super) struct Sighting {
 }
 
 impl Sighting {
-    fn succeeds(&self, cluster: Cluster) -> bool {
-        cluster.id().is_some_and(|id| self.predecessors.contains(&id))
+    fn succeeds(&self, other: &Self) -> bool {
+        match other.cluster {
+            _ if self.cluster == other.cluster => false,
+            Cluster::Consul => !self.consul_servers.is_disjoint(&other.consul_servers),
+            Cluster::Uwasa(id) => self.predecessors.contains(&id),
+        }
     }
 
-    /// A restore does not record where its backup came from, so any cluster of Uwasa may hold the data of Consul's.
-    fn may_succeed(&self, cluster: Cluster) -> bool {
-        self.succeeds(cluster) || cluster == Cluster::Consul && self.cluster != cluster
+    /// Any cluster of Uwasa may hold the data of Consul's without saying so: an export of keys names no origin, and servers
+    /// before 0.1.7 recorded none.
+    fn may_succeed(&self, other: &Self) -> bool {
+        self.succeeds(other) || other.cluster == Cluster::Consul && self.cluster != Cluster::Consul
+    }
+
+    /// Whether the client knows that this cluster is retired, a copy, or somebody else's.
+    pub(super) fn is_wrong(&self, memory: &KnownServers) -> bool {
+        let Some(own) = memory.own.filter(|it| *it != self.cluster) else { return false };
+        let Some(id) = self.cluster.id() else {
+            return !self.consul_servers.is_disjoint(&memory.consul_servers);
+        };
+        // Retired servers take a new cluster id when they are moved or recovered, but their data is as old as before.
+        let has_retired_data = !self.former_ids.is_disjoint(&memory.predecessors)
+            && !own.id().is_some_and(|it| self.predecessors.contains(&it));
+        memory.predecessors.contains(&id) || has_retired_data || memory.rivals.contains(&id)
     }
 }
 
@@ -39,9 +64,6 @@ pub(super) struct Scene {
     pub(super) clusters: Vec<Sighting>,
     /// The servers that may be of yet another cluster, and still have time to answer.
     pub(super) unheard: Vec<String>,
-    /// The servers that have failed in gossip. `None` if the client has not reached its own cluster since it started, because
-    /// gossip may then never have heard of that cluster's servers.
-    pub(super) failed: Option<Vec<String>>,
     /// The client's own cluster has served it without a break for a while, so that cluster has not moved.
     pub(super) is_steady: bool,
 }
@@ -75,95 +97,54 @@ impl Choice {
 }
 
 pub(super) fn choose(memory: &KnownServers, scene: &Scene) -> Choice {
-    let is_own = |it: &&Sighting| Some(it.cluster) == memory.own;
+    let own = scene.clusters.iter().find(|it| Some(it.cluster) == memory.own);
     let has_data = scene.clusters.iter().any(|it| !it.awaits_restore);
-    let others = scene.clusters.iter().filter(|it| !(is_own(it) || has_data && it.awaits_restore));
-    let others = Vec::from_iter(others);
-    match scene.clusters.iter().find(is_own) {
-        Some(own) => beside_own(own, &others, memory, scene),
-        None => without_own(&others, memory, scene),
-    }
-}
-
-fn beside_own(
-    own: &Sighting,
-    others: &[&Sighting],
-    memory: &KnownServers,
-    scene: &Scene,
-) -> Choice {
-    let doubt =
-        |reason, other: &Sighting| Doubt::new(reason, own.servers.clone(), other.servers.clone());
-    let is_successor = |it: &&Sighting| {
-        it.may_succeed(own.cluster) && !it.awaits_restore && memory.is_new(it.cluster)
+    let is_candidate = |it: &&Sighting| match own {
+        Some(own) if own.cluster == it.cluster => true,
+        _ if has_data && it.awaits_restore => false,
+        // A successor that appears beside a cluster that has kept working is a copy.
+        Some(own) => !scene.is_steady && it.may_succeed(own) && !it.is_wrong(memory),
+        // Only an operator puts another cluster on the very servers, as on the way back to Consul.
+        None => it.is_in_place || !it.is_wrong(memory),
     };
-    let successors = Vec::from_iter(others.iter().copied().filter(is_successor));
-    if !scene.is_steady {
-        if let Some(first) = successors.first() {
-            return match only_working(&successors) {
-                Some(it) if own.is_down && it.succeeds(own.cluster) => Choice::Use(it.cluster),
-                _ => Choice::Wait(doubt(Reason::MayHaveMoved, first)),
-            };
+    let candidates = Vec::from_iter(scene.clusters.iter().filter(is_candidate));
+    match candidates[..] {
+        [] => refuse(memory, scene),
+        _ if !scene.is_steady && !scene.unheard.is_empty() => {
+            Choice::Wait(Doubt::new(Reason::Unheard, Vec::new(), scene.unheard.clone()))
         }
-        if !scene.unheard.is_empty() {
-            return wait_for_unheard(scene);
-        }
-    }
-    match others.iter().find(|it| own.is_down && !it.is_down && !it.awaits_restore) {
-        Some(other) => Choice::Stay(own.cluster, doubt(Reason::OwnHasNoLeader, other)),
-        None => Choice::Use(own.cluster),
-    }
-}
-
-fn without_own(others: &[&Sighting], memory: &KnownServers, scene: &Scene) -> Choice {
-    let open = others.iter().copied().filter(|it| obstacle(it, memory, scene).is_none());
-    match &Vec::from_iter(open)[..] {
-        [] => {
-            let refused = others.iter().find_map(|it| obstacle(it, memory, scene));
-            refused.map_or(Choice::Search, Choice::Wait)
-        }
-        _ if !scene.unheard.is_empty() => wait_for_unheard(scene),
-        [only] => Choice::Use(only.cluster),
-        open @ [one, other, ..] => match only_working(open) {
-            Some(it) => Choice::Use(it.cluster),
-            None => {
-                Choice::Wait(Doubt::new(Reason::Two, one.servers.clone(), other.servers.clone()))
+        [only] => {
+            let is_stuck = own.is_some_and(|it| it.is_down);
+            match scene.clusters.iter().find(|it| is_stuck && !it.is_down && !it.awaits_restore) {
+                Some(other) => Choice::Stay(only.cluster, doubt(Reason::NoLeader, only, other)),
+                None => Choice::Use(only.cluster),
             }
+        }
+        [one, other, ..] => match only_working(&candidates) {
+            // The client leaves its own cluster only for one that is certain to have its data.
+            Some(it) if own.is_none_or(|own| it.succeeds(own)) => Choice::Use(it.cluster),
+            _ => Choice::Wait(doubt(Reason::Two, one, other)),
         },
     }
 }
 
-/// Why a client that has lost its own cluster does not go to this one.
-fn obstacle(other: &Sighting, memory: &KnownServers, scene: &Scene) -> Option<Doubt> {
-    let own = memory.own?;
-    let remembered = memory.addresses.keys().filter(|it| !other.servers.contains(it));
-    let doubt = |reason| Doubt::new(reason, remembered.cloned().collect(), other.servers.clone());
-    let id = other.cluster.id();
-    if id.is_some_and(|it| memory.predecessors.contains(&it)) {
-        return Some(doubt(Reason::Retired));
-    }
-    let Some(id) = id.filter(|it| !memory.left.contains(it)) else {
-        // Only an operator puts a former cluster back on the very servers, as on the way back to Consul.
-        return (!other.is_in_place).then(|| doubt(Reason::Retired));
+fn doubt(reason: Reason, one: &Sighting, other: &Sighting) -> Doubt {
+    Doubt::new(reason, one.servers.clone(), other.servers.clone())
+}
+
+/// The choice of a client that finds no cluster which it may use.
+fn refuse(memory: &KnownServers, scene: &Scene) -> Choice {
+    let Some(wrong) = scene.clusters.iter().find(|it| it.is_wrong(memory)) else {
+        return Choice::Search;
     };
-    // Retired servers take a new cluster id when they are renamed or recovered, but their data is as old as before.
-    let is_retired = |it| memory.left.contains(it) || memory.predecessors.contains(it);
-    let is_sibling = !other.succeeds(own) && other.predecessors.iter().any(is_retired);
-    match &scene.failed {
-        _ if !is_sibling && !memory.rivals.contains(&id) => None,
-        None => Some(doubt(Reason::OwnIsUnknown)),
-        Some(failed) if failed.is_empty() => None,
-        Some(failed) => Some(doubt(Reason::OwnHasFailed).with_failed(failed.clone())),
-    }
+    let own = memory.addresses.keys().filter(|name| !wrong.servers.contains(name));
+    Choice::Wait(Doubt::new(Reason::Refused, own.cloned().collect(), wrong.servers.clone()))
 }
 
 /// The only cluster that is not down, unless one of the others may have come from it.
 fn only_working<'a>(clusters: &[&'a Sighting]) -> Option<&'a Sighting> {
     let mut working = clusters.iter().copied().filter(|it| !it.is_down);
     let first = working.next()?;
-    let is_superseded = clusters.iter().any(|it| it.may_succeed(first.cluster));
+    let is_superseded = clusters.iter().any(|it| it.may_succeed(first));
     (working.next().is_none() && !is_superseded).then_some(first)
-}
-
-fn wait_for_unheard(scene: &Scene) -> Choice {
-    Choice::Wait(Doubt::new(Reason::Unheard, Vec::new(), scene.unheard.clone()))
 }

@@ -20,6 +20,7 @@ pub(super) const LEADER_TIMEOUT: u64 = 10 * SECOND;
 pub(super) struct Server {
     pub(super) addr: SocketAddr,
     is_consul: bool,
+    node_id: String,
     /// Its last greeting, which outlasts the link.
     greeting: Option<Hello>,
     /// It has said on an open link that it reaches a leader.
@@ -53,12 +54,11 @@ impl Server {
 #[derive(Default)]
 pub(super) struct Survey {
     pub(super) servers: BTreeMap<String, Server>,
-    failed: Vec<String>,
+    /// The node ids of all servers of Consul that gossip lists, alive or not.
+    pub(super) consul_servers: BTreeSet<String>,
     /// Since when each cluster has shown no leader.
     leaderless: BTreeMap<Cluster, Instant>,
     unheard_since: Option<Instant>,
-    /// The clusters that have greeted since the start.
-    met: BTreeSet<Cluster>,
 }
 
 impl Survey {
@@ -69,17 +69,14 @@ impl Survey {
         links: &Links,
     ) -> Vec<LinkId> {
         let (mut before, mut gone) = (std::mem::take(&mut self.servers), Vec::new());
-        self.failed.clear();
+        self.consul_servers.clear();
         for (member, addr) in members.filter_map(|it| Some((it, it.server_addr()?))) {
             let is_open = links.named(&member.name).is_some_and(|it| links.open(it).is_some());
+            self.consul_servers.extend(member.consul.map(|_| member.node_id.clone()));
             match member.status {
                 MemberStatus::Alive => {}
                 MemberStatus::Failed if is_open => {}
-                MemberStatus::Failed => {
-                    self.failed.push(member.name.clone());
-                    continue;
-                }
-                MemberStatus::Leaving | MemberStatus::Left => continue,
+                MemberStatus::Failed | MemberStatus::Leaving | MemberStatus::Left => continue,
             }
             let is_consul = member.consul.is_some();
             let mut server = match before.remove(&member.name) {
@@ -87,9 +84,11 @@ impl Survey {
                 replaced => {
                     gone.extend(replaced.and_then(|it| it.observer));
                     let (greeting, observer, next_dial) = (None, None, Instant::ZERO);
-                    Server { addr, is_consul, greeting, has_leader: false, observer, next_dial }
+                    let (node_id, has_leader) = (String::new(), false);
+                    Server { addr, is_consul, node_id, greeting, has_leader, observer, next_dial }
                 }
             };
+            server.node_id.clone_from(&member.node_id);
             server.has_leader &= is_open || server.observer.is_some();
             self.servers.insert(member.name.clone(), server);
         }
@@ -100,7 +99,6 @@ impl Survey {
     pub(super) fn greet(&mut self, name: &str, hello: &Hello) {
         if let Some(server) = self.servers.get_mut(name) {
             server.greeting = Some(hello.clone());
-            self.met.extend(server.cluster());
         }
     }
 
@@ -146,8 +144,7 @@ impl Survey {
         if self.unheard_since.is_some_and(|since| now.nanos_since(since) >= LEADER_TIMEOUT) {
             unheard.clear();
         }
-        let has_met = memory.own.is_some_and(|it| self.met.contains(&it));
-        Scene { clusters, unheard, failed: has_met.then(|| self.failed.clone()), is_steady: false }
+        Scene { clusters, unheard, is_steady: false }
     }
 
     fn sightings(&self, memory: &KnownServers) -> Vec<Sighting> {
@@ -164,7 +161,9 @@ impl Survey {
                 cluster,
                 servers: Vec::new(),
                 is_down: false,
+                former_ids: BTreeSet::new(),
                 predecessors: BTreeSet::new(),
+                consul_servers: BTreeSet::new(),
                 awaits_restore: false,
                 is_in_place: !memory.addresses.is_empty()
                     && memory.addresses.iter().all(|(name, addr)| {
@@ -176,9 +175,14 @@ impl Survey {
                 sighting.servers.push(name.clone());
             }
             let Some(server) = server else { continue };
-            if let Some(hello) = &server.greeting {
-                sighting.predecessors.extend(hello.successions.iter().map(|it| it.from));
-                sighting.awaits_restore |= hello.awaits_restore;
+            sighting.consul_servers.extend(server.is_consul.then(|| server.node_id.clone()));
+            let Some(hello) = &server.greeting else { continue };
+            sighting.former_ids.extend(hello.successions.iter().map(|it| it.from));
+            sighting.predecessors.extend(&sighting.former_ids);
+            sighting.awaits_restore |= hello.awaits_restore;
+            if let Some(origin) = &hello.origin {
+                sighting.predecessors.extend(origin.cluster);
+                sighting.consul_servers.extend(origin.consul_servers.iter().cloned());
             }
         }
         found.into_values().collect()

@@ -1,119 +1,67 @@
-//! The table of docs/consul/two-clusters.md. Each row stands beside the case that looks alike and means the opposite.
+//! The rules of docs/consul/two-clusters.md. Each case stands beside the one that looks alike and means the opposite.
+
+use uuid::Uuid;
 
 use super::doubt::Reason::{self, *};
 use super::rules::{Choice, Scene, Sighting, choose};
 use super::*;
 
-/// `A` was moved to `B`, and `B` to `C`. `S` has also come from `A`, and `X` from none of them. `H` is HashiCorp's Consul.
+/// `A` was moved to `B`, and `B` to `C`. `S` was also moved from `A`, and `R` has restored a backup of `A`. `H` is HashiCorp's
+/// Consul, and `M` has restored its backup. `X` and `Y` have come from none of them.
 fn cluster(letter: char) -> Cluster {
     if letter == 'H' { Cluster::Consul } else { Cluster::Uwasa(letter.into()) }
 }
 
 /// A letter, then `-` for a cluster without a leader, `0` for one that awaits its restore, and `=` for one on the own servers.
 fn sighting(word: &str) -> Sighting {
-    let predecessors = match &word[..1] {
-        "B" | "S" => "A",
-        "C" => "AB",
-        _ => "",
+    let (former_ids, origin) = match &word[..1] {
+        "B" | "S" => ("A", ""),
+        "C" => ("AB", ""),
+        "R" => ("", "A"),
+        _ => ("", ""),
     };
     Sighting {
         cluster: cluster(word.as_bytes()[0].into()),
         servers: vec![format!("{}1", word[..1].to_lowercase())],
         is_down: word.contains('-'),
-        predecessors: predecessors.chars().map(u64::from).collect(),
+        former_ids: former_ids.chars().map(u64::from).collect(),
+        predecessors: former_ids.chars().chain(origin.chars()).map(u64::from).collect(),
+        consul_servers: word.starts_with(['H', 'M']).then(|| "h1".into()).into_iter().collect(),
         awaits_restore: word.contains('0'),
         is_in_place: word.contains('='),
     }
 }
 
-/// `memory` has the own cluster, `<A` for its predecessor, `!X` for another one that was left, `~X` for a rival, and the flags of the scene.
+fn scene(flags: &str, seen: &str) -> Scene {
+    Scene {
+        clusters: seen.split_whitespace().map(sighting).collect(),
+        unheard: Vec::from_iter(flags.contains("unheard").then(|| "u1".to_owned())),
+        is_steady: flags.contains("steady"),
+    }
+}
+
+/// `memory` has the own cluster, `<A` for its predecessor, `~X` for a rival, `met` if gossip has listed Consul's servers, and the
+/// flags of the scene.
 fn decide(memory: &str, seen: &str) -> Choice {
     let words = || memory.split_whitespace();
     let ids =
         |mark| words().filter_map(|it| Some(it.strip_prefix(mark)?.as_bytes()[0].into())).collect();
-    let own = words().find(|it| it.len() == 1).map(|it| sighting(it).cluster);
-    let addresses = [("own1".to_owned(), ([192, 0, 2, 1], 8300).into())].into();
-    let known =
-        KnownServers { own, predecessors: ids('<'), left: ids('!'), rivals: ids('~'), addresses };
-    let named = |flag| Vec::from_iter(memory.contains(flag).then(|| format!("{flag}1")));
-    let scene = Scene {
-        clusters: seen.split_whitespace().map(sighting).collect(),
-        unheard: named("unheard"),
-        failed: (!memory.contains("restarted")).then(|| named("failed")),
-        is_steady: memory.contains("steady"),
+    let known = KnownServers {
+        own: words().find(|it| it.len() == 1).map(|it| sighting(it).cluster),
+        predecessors: ids('<'),
+        consul_servers: memory.contains("met").then(|| "h1".into()).into_iter().collect(),
+        rivals: ids('~'),
+        addresses: [("own1".to_owned(), ([192, 0, 2, 1], 8300).into())].into(),
     };
-    choose(&known, &scene)
+    choose(&known, &scene(memory, seen))
 }
 
 /// What the client remembers, what it sees, the cluster that it uses, and what it tells the operator.
-const TABLE: &[(&str, &str, Option<char>, Option<Reason>)] = &[
-    // A new client.
-    ("", "", None, None),
-    ("", "A", Some('A'), None),
-    ("", "A-", Some('A'), None),
-    ("", "H", Some('H'), None),
-    ("", "X0", Some('X'), None),
-    ("unheard", "A", None, Some(Unheard)),
-    ("", "A B", None, Some(Two)),
-    ("", "A- B", Some('B'), None),
-    ("", "A B-", None, Some(Two)),
-    ("", "A X", None, Some(Two)),
-    ("", "A X-", Some('A'), None),
-    ("", "A- X-", None, Some(Two)),
-    ("", "H X", None, Some(Two)),
-    ("", "H- X", Some('X'), None),
-    ("", "H X-", None, Some(Two)),
-    ("", "H X0", Some('H'), None),
-    // Its own cluster runs.
-    ("A", "A", Some('A'), None),
-    ("A", "A-", Some('A'), None),
-    ("A", "A X", Some('A'), None),
-    ("A", "A H", Some('A'), None),
-    ("A", "A- X", Some('A'), Some(OwnHasNoLeader)),
-    ("B <A", "A B", Some('B'), None),
-    ("B <A", "A B-", Some('B'), Some(OwnHasNoLeader)),
-    ("A unheard", "A", None, Some(Unheard)),
-    ("A unheard steady", "A", Some('A'), None),
-    // So does a successor, which may be a copy.
-    ("A", "A B", None, Some(MayHaveMoved)),
-    ("A", "A C", None, Some(MayHaveMoved)),
-    ("A", "A B-", None, Some(MayHaveMoved)),
-    ("A", "A- B-", None, Some(MayHaveMoved)),
-    ("A", "A- B", Some('B'), None),
-    ("A", "A- B S", None, Some(MayHaveMoved)),
-    ("A steady", "A B", Some('A'), None),
-    ("A ~B", "A B", Some('A'), None),
-    ("A ~B", "A- B", Some('A'), Some(OwnHasNoLeader)),
-    ("H", "H X", None, Some(MayHaveMoved)),
-    ("H", "H- X", None, Some(MayHaveMoved)),
-    ("H", "H X-", None, Some(MayHaveMoved)),
-    ("H", "H- X0", Some('H'), None),
-    ("H steady", "H X", Some('H'), None),
-    ("H !X", "H X", Some('H'), None),
-    // No server of its own is alive.
-    ("A failed", "", None, None),
-    ("A failed", "B", Some('B'), None),
-    ("A restarted", "X", Some('X'), None),
-    ("A", "B X", None, Some(Two)),
-    ("H failed", "X0", Some('X'), None),
-    ("B <A", "A", None, Some(Retired)),
-    ("B <A restarted", "A=", None, Some(Retired)),
-    ("B <A failed", "A C", Some('C'), None),
-    ("B <A failed", "S", None, Some(OwnHasFailed)),
-    ("H !X", "X", None, Some(Retired)),
-    ("H !X", "X=", Some('X'), None),
-    ("X !A", "A", None, Some(Retired)),
-    ("X !A", "A=", Some('A'), None),
-    ("X", "H", None, Some(Retired)),
-    ("X", "H=", Some('H'), None),
-    ("A ~X failed", "X", None, Some(OwnHasFailed)),
-    ("A ~X restarted", "X", None, Some(OwnIsUnknown)),
-    ("A ~X", "X", Some('X'), None),
-];
+type Case = (&'static str, &'static str, Option<char>, Option<Reason>);
 
-#[test]
-fn a_client_chooses_as_the_table_says() {
-    for &(memory, seen, used, reason) in TABLE {
+#[track_caller]
+fn assert_cases(cases: &[Case]) {
+    for &(memory, seen, used, reason) in cases {
         let choice = decide(memory, seen);
         let found = (choice.cluster(), choice.doubt().map(|it| it.reason));
         assert_eq!(found, (used.map(cluster), reason), "{memory:?} sees {seen:?}");
@@ -121,16 +69,185 @@ fn a_client_chooses_as_the_table_says() {
 }
 
 #[test]
-fn every_doubt_names_both_clusters_and_a_command() {
-    for (memory, seen, parts) in [
-        ("", "A B", ["a1", "b1", "consul force-leave NAME"]),
-        ("H", "H- X", ["(h1)", "x1", "consul force-leave h1"]),
-        ("A", "A- X", ["(a1)", "x1", "remove known-servers.json"]),
-        ("B <A", "A", ["(own1)", "a1", "remove known-servers.json"]),
-        ("A ~X failed", "X", ["(own1)", "x1", "consul force-leave failed1"]),
-        ("A ~X restarted", "X", ["(own1)", "x1", "remove known-servers.json"]),
+fn a_client_keeps_its_own_cluster_or_else_uses_the_one_that_it_finds() {
+    assert_cases(&[
+        ("", "", None, None),
+        ("", "A", Some('A'), None),
+        ("", "A-", Some('A'), None),
+        ("", "H", Some('H'), None),
+        ("", "X0", Some('X'), None),
+        ("", "H X0", Some('H'), None),
+        ("A", "A", Some('A'), None),
+        ("A", "A-", Some('A'), None),
+        ("A", "A X", Some('A'), None),
+        ("A", "A H", Some('A'), None),
+        ("A", "A- X", Some('A'), Some(NoLeader)),
+        ("B <A", "A B", Some('B'), None),
+        ("B <A", "A B-", Some('B'), Some(NoLeader)),
+        ("H", "H- X0", Some('H'), None),
+        ("A", "", None, None),
+        ("A", "B", Some('B'), None),
+        ("A", "X", Some('X'), None),
+        ("H", "X0", Some('X'), None),
+        ("X", "H", Some('H'), None),
+    ]);
+}
+
+#[test]
+fn a_client_refuses_a_wrong_cluster_unless_that_has_taken_the_place_of_its_own() {
+    assert_cases(&[
+        ("B <A", "A", None, Some(Refused)),
+        ("B <A", "A=", Some('A'), None),
+        ("B <A", "A C", Some('C'), None),
+        // The retired servers have moved too. A second rebuild from the same backup is not that.
+        ("B <A", "S", None, Some(Refused)),
+        ("B <A", "R", Some('R'), None),
+        ("A ~B", "B", None, Some(Refused)),
+        ("A ~X", "X", None, Some(Refused)),
+        ("A ~X", "X=", Some('X'), None),
+        ("A ~X", "X Y", Some('Y'), None),
+        ("H ~X", "X", None, Some(Refused)),
+        ("X met", "H", None, Some(Refused)),
+        ("X met", "H=", Some('H'), None),
+        // A successor that has appeared beside the working cluster is a copy.
+        ("A steady", "A B", Some('A'), None),
+        ("A ~B", "A B", Some('A'), None),
+        ("A ~B", "A- B", Some('A'), Some(NoLeader)),
+        ("H steady", "H M", Some('H'), None),
+        ("H ~X", "H X", Some('H'), None),
+    ]);
+}
+
+#[test]
+fn of_several_clusters_a_client_uses_the_only_one_with_a_leader_unless_it_is_succeeded() {
+    assert_cases(&[
+        ("unheard", "A", None, Some(Unheard)),
+        ("", "A B", None, Some(Two)),
+        ("", "A- B", Some('B'), None),
+        ("", "A B-", None, Some(Two)),
+        ("", "A R-", None, Some(Two)),
+        ("", "A X", None, Some(Two)),
+        ("", "A X-", Some('A'), None),
+        ("", "A- X-", None, Some(Two)),
+        ("", "H X", None, Some(Two)),
+        ("", "H- X", Some('X'), None),
+        ("", "H X-", None, Some(Two)),
+        ("A", "B X", None, Some(Two)),
+        // A successor runs beside the client's own cluster.
+        ("A unheard", "A", None, Some(Unheard)),
+        ("A unheard steady", "A", Some('A'), None),
+        ("A", "A B", None, Some(Two)),
+        ("A", "A C", None, Some(Two)),
+        ("A", "A R", None, Some(Two)),
+        ("A", "A B-", None, Some(Two)),
+        ("A", "A- B-", None, Some(Two)),
+        ("A", "A- B", Some('B'), None),
+        ("A", "A- R", Some('R'), None),
+        ("A", "A- B S", None, Some(Two)),
+        ("H", "H X", None, Some(Two)),
+        ("H", "H X-", None, Some(Two)),
+        ("H", "H- M", Some('M'), None),
+        ("H", "H- X", None, Some(Two)),
+    ]);
+}
+
+#[test]
+fn every_doubt_names_the_servers_and_the_command() {
+    for (memory, seen, names) in [
+        ("unheard", "A", ["u1", "u1"]),
+        ("", "A B", ["a1", "b1"]),
+        ("A", "A- X", ["(a1)", "x1"]),
+        ("B <A", "A", ["(own1)", "a1"]),
     ] {
         let text = decide(memory, seen).doubt().map(ToString::to_string).unwrap_or_default();
-        assert!(parts.iter().all(|it| text.contains(it)), "{text}");
+        assert!(names.iter().all(|it| text.contains(it)), "{text}");
+        assert!(text.ends_with(": consul operator claim-clients"), "{text}");
+    }
+}
+
+impl Chooser {
+    /// Shows the client these clusters, and lets the chosen one serve it. Returns the letter of that cluster, or `?`.
+    fn meet(&mut self, seen: &str) -> char {
+        self.scene = scene("", seen);
+        self.choice = choose(&self.memory, &self.scene);
+        if self.is_waiting() {
+            return '?';
+        }
+        self.confirm(Instant::ZERO);
+        seen.chars().find(|it| Some(cluster(*it)) == self.choice.cluster()).unwrap_or('?')
+    }
+
+    /// Delivers events of a new claim at these milliseconds. Returns whether the client has obeyed.
+    fn hear(&mut self, letter: char, times: &[u64]) -> bool {
+        let claim = Claim::new(Uuid::from_u64_pair(letter.into(), times[0]), cluster(letter).id());
+        let claim = Claim::decode(&claim.encode()).unwrap();
+        times.iter().any(|it| self.on_claim(claim, Instant::from_nanos(it * SECOND / 1_000)))
+    }
+}
+
+#[test]
+fn a_client_remembers_what_is_retired_but_not_what_it_has_merely_used() {
+    for (history, used) in [
+        ("X,Y,X,Y", "XYXY"),
+        ("H,X,H,X", "HXHX"),
+        ("A,R,A", "AR?"),
+        ("H,M,H", "HM?"),
+        // A client that was added after the restore knows that too.
+        ("R,A", "R?"),
+        ("M,H", "M?"),
+        // A switch back to a cluster that has once moved is no return to its retired servers.
+        ("A,B,X,B", "ABXB"),
+        ("A,B,X,A", "ABX?"),
+        ("A,A X,X,A", "AA?A"),
+        ("A,B,A=,B", "ABA?"),
+    ] {
+        let mut client = Chooser::default();
+        assert_eq!(
+            String::from_iter(history.split(',').map(|it| client.meet(it))),
+            used,
+            "{history}"
+        );
+    }
+}
+
+#[test]
+fn a_claim_releases_a_waiting_client_and_the_latest_one_wins() {
+    for [one, other] in [['A', 'B'], ['B', 'A'], ['A', 'X'], ['M', 'H'], ['H', 'M']] {
+        let (mut client, both) = (Chooser::default(), format!("{one} {other}"));
+        client.survey.consul_servers.insert("h1".into());
+        assert_eq!(client.meet(&both), '?');
+        assert!(client.hear(one, &[0, 1_000]));
+        assert_eq!(client.meet(&both), one);
+        assert!(!client.hear(other, &[2_000, 3_000]), "a working client ignores it");
+        assert_eq!(client.meet(&other.to_string()), '?');
+        assert!(client.hear(other, &[4_000, 5_000]));
+        assert_eq!([client.meet(&both), client.meet(&one.to_string())], [other, '?']);
+    }
+}
+
+#[test]
+fn a_claim_releases_a_client_whose_own_cluster_has_lost_its_quorum() {
+    let mut client = Chooser::default();
+    assert_eq!(["A", "A- X"].map(|it| client.meet(it)), ['A', '?']);
+    assert!(client.hear('X', &[0, 1_000]));
+    assert_eq!(["A X", "A"].map(|it| client.meet(it)), ['X', '?']);
+}
+
+#[test]
+fn a_claim_counts_only_if_its_events_arrive_apart_and_its_cluster_is_in_sight() {
+    let mut client = Chooser::default();
+    client.meet("A X");
+    assert!(!client.hear('A', &[0, 1, 2]), "a push/pull brings all at once");
+    assert!(!client.hear('A', &[5_000, 35_000, 35_001]), "a later one brings the rest");
+    assert!(!client.hear('Y', &[40_000, 41_000, 42_000]));
+    assert!(client.hear('A', &[50_000, 52_000]), "one event may be lost");
+}
+
+#[test]
+fn a_payload_without_a_cluster_is_no_claim_for_consul() {
+    let payload = |rest| format!(r#"{{"id":"{}"{rest}}}"#, Uuid::nil());
+    assert_eq!(Claim::decode(payload("").as_bytes()), None);
+    for (rest, cluster) in [(r#","cluster":null"#, None), (r#","cluster":7,"later":1"#, Some(7))] {
+        assert_eq!(Claim::decode(payload(rest).as_bytes()), Some(Claim::new(Uuid::nil(), cluster)));
     }
 }

@@ -130,12 +130,19 @@ impl Agent {
             return;
         }
         let chooser = &mut self.discovery.chooser;
-        if self.consul.are_used && chooser.memory.own.is_some_and(|it| it != Cluster::Consul) {
-            self.consul.returned_at = Some(self.now);
-        }
+        let before = chooser.memory.own;
         chooser.confirm(self.now);
         if self.settings.mutant.is(Mutant::RetiredServersBootFirst) {
-            (chooser.memory.left, chooser.memory.predecessors) = Default::default();
+            chooser.memory.predecessors.clear();
+        }
+        self.remember_choice(before);
+    }
+
+    /// Saves the memory of a client whose own cluster may have been another one `before`.
+    pub(super) fn remember_choice(&mut self, before: Option<Cluster>) {
+        let is_consul = self.discovery.chooser.memory.own == Some(Cluster::Consul);
+        if is_consul && before.is_some_and(|it| it != Cluster::Consul) {
+            self.consul.returned_at = Some(self.now);
         }
         self.remember_servers();
     }

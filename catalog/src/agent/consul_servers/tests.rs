@@ -33,7 +33,8 @@ fn see(agent: &mut Agent, n: u8, is_consul: bool, status: MemberStatus) {
 
 fn see_at(agent: &mut Agent, n: u8, is_consul: bool, status: MemberStatus, port: u16) {
     let tags = [("role", "consul"), ("acls", "0"), ("build", "1.8.7:abc")].into_iter().collect();
-    let member = Member::new(&format!("s{n}"), [192, 0, 2, n].into(), status, "", Some(port));
+    let name = format!("s{n}");
+    let member = Member::new(&name, [192, 0, 2, n].into(), status, &name, Some(port));
     let member = member.with_consul(ConsulServer::of(&tags).filter(|_| is_consul));
     agent.handle(Input::Member(Arc::new(member)), agent.now);
 }
@@ -187,7 +188,7 @@ fn only_a_new_client_leaves_servers_without_a_leader_for_the_other_kind() {
         // A stale read needs no leader.
         run(&mut agent, 60, rows()).unwrap();
         assert_eq!(agent.current_server().is_none(), has_worked);
-        assert_eq!(agent.unavailable().to_string().contains("force-leave s9"), has_worked);
+        assert_eq!(agent.unavailable().to_string().contains("claim-clients"), has_worked);
         assert!(has_worked || !agent.uses_consul());
     }
 }

@@ -1,6 +1,6 @@
 //! `/v1/operator/load`: the server that is asked adds the reports of the others to its own. It needs no leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -88,6 +88,9 @@ struct Report {
     endpoints: Vec<Row>,
     agents: Vec<Row>,
     tokens: Vec<Row>,
+    /// The names of the clients that use the servers, if [`Request::lists_clients`] asks for them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    connected: Option<BTreeSet<String>>,
 }
 
 impl Report {
@@ -159,11 +162,16 @@ impl Agent {
         report
     }
 
-    /// A forwarded request asks only for this server's part.
+    /// A forwarded request asks only for this server's part. The preview of a claim gathers the names of the clients this way.
     pub(in crate::agent) fn report_load(&mut self, task: Box<Task>) {
         let mut gathering = Box::new(Gathering { report: self.own_report(), outstanding: 0 });
         let status = Arc::clone(&self.view.status);
-        let request = Arc::new(RpcRequest::Api(Request::new(Operation::Operator(Operator::Load))));
+        let lists_clients = is_preview(&task)
+            || matches!(&*task.request, RpcRequest::Api(request) if request.lists_clients);
+        gathering.report.connected = lists_clients.then(|| self.connected_clients());
+        let request =
+            Request { lists_clients, ..Request::new(Operation::Operator(Operator::Load)) };
+        let request = Arc::new(RpcRequest::Api(request));
         for (server, peer) in
             status.servers.all().filter(|(id, _)| *id != status.id && !task.is_pinned)
         {
@@ -186,7 +194,13 @@ impl Agent {
     ) {
         let Some((task, Wait::Load(mut gathering))) = self.resume(id) else { return };
         gathering.outstanding -= 1;
-        if let Some(mut part) = result.ok().and_then(Report::of_response) {
+        let connected = &mut gathering.report.connected;
+        // A server of an earlier release lists no clients, so it stays missing if those are wanted.
+        let is_whole = |part: &Report| part.connected.is_some() == connected.is_some();
+        if let Some(mut part) = result.ok().and_then(Report::of_response).filter(is_whole) {
+            if let Some((all, more)) = connected.as_mut().zip(part.connected.as_mut()) {
+                all.append(more);
+            }
             gathering.report.missing.retain(|name| part.servers.iter().all(|it| it.name != *name));
             for (table, rows) in gathering.report.tables().into_iter().zip(part.tables()) {
                 table.append(rows);
@@ -201,7 +215,18 @@ impl Agent {
         }
         gathering.report.tables().into_iter().for_each(condense);
         let pretty = matches!(&*task.request, RpcRequest::Api(request) if request.pretty);
-        let body = Format::new(&self.datacenter, pretty).json(&gathering.report);
+        let (format, report) = (Format::new(&self.datacenter, pretty), &gathering.report);
+        let body = match report.connected.as_ref().filter(|_| is_preview(&task)) {
+            Some(connected) => format.json(&self.claim_preview(connected, &report.missing)),
+            None => format.json(report),
+        };
         self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
     }
+}
+
+fn is_preview(task: &Task) -> bool {
+    matches!(
+        &*task.request,
+        RpcRequest::Api(Request { operation: Operation::Operator(Operator::PreviewClaim), .. })
+    )
 }

@@ -31,7 +31,7 @@ pub struct Member {
     folded_name: String,
     address: IpAddr,
     pub(super) status: MemberStatus,
-    node_id: String,
+    pub(super) node_id: String,
     server_port: Option<u16>,
     /// Where a server takes joins of the WAN pool.
     pub(super) wan_addr: Option<SocketAddr>,

@@ -101,6 +101,7 @@ impl View {
             max_stale: selector.max_stale,
             cached: false,
             has_default_wait: false,
+            is_repeated: false,
             as_pem: false,
         }));
         request.datacenter.clone_from(&selector.datacenter);

@@ -139,6 +139,7 @@ impl Views {
         cx: &mut Context<'_>,
     ) {
         let (after, index, settings) = (Arc::clone(&rows.store), rows.index, cx.settings);
+        let source = rows.source;
         let former = self.replace_rows(key, Some(rows));
         let (before, former_index) =
             (former.as_ref().map_or(&after, |it| &it.store), former.as_ref().map(|it| it.index));
@@ -147,6 +148,14 @@ impl Views {
             for mut reader in self.take_readers(key, true, &|it| it.known > after.modify_index()) {
                 reader.has_blocked = true;
                 self.await_anew(reader, key, cx);
+            }
+        } else if former.as_ref().is_some_and(|it| it.source != source)
+            || after.modify_index() < before.modify_index()
+        {
+            // Only the new server can tell whether it lags, or has been rebuilt or rolled back. See `agent/repeated.rs`.
+            let is_ahead = |it: &Reader| it.known > after.modify_index() && !it.has_blocked;
+            for reader in self.take_readers(key, true, &is_ahead) {
+                self.exit(reader, Exit::Forward);
             }
         }
         let mut impact = Impact::new([before, &after], changes, &settings.context.datacenter);

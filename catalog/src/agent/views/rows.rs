@@ -19,7 +19,8 @@ const TABLES_BYTES: usize = 24 << 10;
 pub(super) struct Rows {
     /// A partial store, filtered by the server.
     pub(super) store: Arc<Store>,
-    source: u64,
+    /// The run of the server that they are from.
+    pub(super) source: u64,
     /// The index of its reads.
     pub(super) index: u64,
     pub(super) meta: QueryMeta,

@@ -1,6 +1,7 @@
 //! TTLs, runs, aliases and notices.
 
 use super::*;
+use crate::local::Probe;
 
 fn notices(local: &mut Local) -> Vec<String> {
     local.take_notices().iter().map(Notice::to_string).collect()
@@ -197,5 +198,82 @@ fn a_failure_lasts_only_after_half_a_minute_and_three_probes_or_a_second_ttl() {
         }));
         let first = failures.iter().position(|it| *it == Failure::Lasting);
         assert_eq!(first, Some(seconds), "{check}");
+    }
+}
+
+/// Runs the checks from the second `from` to the second `to`, and returns the times of the runs of each. A check of the address
+/// `hangs:1` never ends.
+fn runs(local: &mut Local, from: u64, to: u64) -> Vec<Vec<u64>> {
+    let mut times = BTreeMap::<_, Vec<_>>::new();
+    while local.deadline() <= at(to) {
+        let now = local.deadline().max(at(from));
+        for job in local.take_due(&Store::default(), now) {
+            times.entry(job.spec.definition.id.clone()).or_default().push(now.nanos_since(at(0)));
+            if !matches!(job.spec.probe(), Some(Probe::Tcp("hangs:1"))) {
+                local.finish(&job, PASSING, String::new(), now);
+            }
+        }
+    }
+    times.into_values().collect()
+}
+
+fn thousand_services(status: &str, address: fn(usize) -> &'static str) -> Vec<ServiceSpec> {
+    let check = |n| json!({"TCP": address(n), "Interval": "30s", "Status": status});
+    (0..1_000).map(|n| spec(json!({"Name": format!("s{n}"), "Check": check(n)}))).collect()
+}
+
+/// The largest number of these times that fall into one tenth of `span`.
+fn busiest_tenth(times: impl Iterator<Item = u64>, span: u64) -> usize {
+    let mut counts = [0; 11];
+    times.for_each(|time| counts[usize::try_from(time * 10 / span).unwrap()] += 1);
+    counts.into_iter().max().unwrap()
+}
+
+#[test]
+fn critical_checks_first_run_within_a_second_and_then_spread_over_their_interval() {
+    let mut local = empty();
+    let services = thousand_services(CRITICAL, |n| if n % 10 == 0 { "hangs:1" } else { "a:1" });
+    local.load_files(services, Vec::new(), true, at(0)).unwrap();
+    let times = runs(&mut local, 0, 62);
+    assert_eq!(times.iter().filter(|it| it[0] <= SECOND).count(), 1_000);
+    assert!(busiest_tenth(times.iter().map(|it| it[0]), SECOND) < 150);
+    let ended = Vec::from_iter(times.iter().filter(|it| it.len() > 1));
+    assert_eq!(ended.len(), 900);
+    assert!(ended.iter().all(|it| it[1] - it[0] <= 30 * SECOND && it[2] - it[1] == 30 * SECOND));
+    assert!(busiest_tenth(ended.iter().map(|it| it[1] - it[0]), 30 * SECOND) < 150);
+    assert_eq!(local.checks().filter(|it| it.status == CRITICAL).count(), 100);
+}
+
+#[test]
+fn a_check_that_begins_or_stays_passing_is_not_run_early() {
+    let mut local = empty();
+    // The second definition changes the address, and each check inherits its status.
+    let definitions = [thousand_services(PASSING, |_| "a:1"), thousand_services("", |_| "b:1")];
+    for (start, services) in [0, 30].into_iter().zip(definitions) {
+        local.load_files(services, Vec::new(), true, at(start)).unwrap();
+        let times = runs(&mut local, start, start + 30);
+        assert_eq!(times.iter().map(Vec::len).sum::<usize>(), 1_000);
+        assert!(busiest_tenth(times.iter().map(|it| it[0] - start * SECOND), 30 * SECOND) < 150);
+    }
+}
+
+#[test]
+fn a_registration_runs_a_new_check_early_and_neither_it_nor_a_reload_reruns_an_unchanged_one() {
+    let web = || json!({"Name": "web", "Check": {"TCP": "a:1", "Interval": "1h"}});
+    for is_reload in [false, true] {
+        let define = |local: &mut Local, second| {
+            if is_reload {
+                local.load_files(vec![spec(web())], Vec::new(), true, at(second)).unwrap();
+            } else {
+                local.submit(registration(web()), at(second)).unwrap();
+            }
+        };
+        let mut local = empty();
+        define(&mut local, 0);
+        let job = local.take_due(&Store::default(), at(1)).remove(0);
+        local.finish(&job, CRITICAL, String::new(), at(1));
+        let second_run = local.deadline();
+        define(&mut local, 1);
+        assert!(second_run > at(2) && local.deadline() == second_run);
     }
 }

@@ -25,6 +25,7 @@ impl Backup {
     pub fn of(store: &Store) -> Self {
         let mut snapshot = Snapshot::of(store);
         (snapshot.index, snapshot.restored, snapshot.staged) = (store.modify_index(), None, None);
+        snapshot.origins.clear();
         Self(snapshot)
     }
 

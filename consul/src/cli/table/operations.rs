@@ -2,9 +2,9 @@
 
 use super::Kind::{Duration, List, Number, Switch, Text};
 use super::{Command, Flag, command, local};
-use crate::cli::{data_dir, migrate, operator, snapshot, top};
+use crate::cli::{claim_clients, data_dir, migrate, operator, snapshot, top};
 
-pub(super) static COMMANDS: [Command; 17] = [
+pub(super) static COMMANDS: [Command; 18] = [
     command(
         "migrate check",
         "[FILE…]",
@@ -57,6 +57,13 @@ pub(super) static COMMANDS: [Command; 17] = [
             ),
         ],
         operator::set,
+    ),
+    command(
+        "operator claim-clients",
+        "",
+        "Makes the clients that wait between two clusters use the cluster of this server",
+        &[Flag("yes", Switch, "Does not ask for a confirmation")],
+        claim_clients::run,
     ),
     local(command(
         "operator raft confirm-move",

@@ -5,6 +5,7 @@ mod auto_encrypt;
 mod autopilot;
 mod bootstrap;
 mod cache;
+mod claims;
 mod clients;
 mod damage;
 mod datacenters;

@@ -1,4 +1,4 @@
-//! What the checkers of rate limits, certificates and the state check observe.
+//! What the checkers of rate limits, certificates, the state check and the choice of a cluster observe.
 
 use uwasa_sim_base::{Nanos, NodeIndex};
 
@@ -68,4 +68,17 @@ pub enum StateFact {
     Suspects(Vec<NodeIndex>),
     /// The answer to a request that began then.
     Verified { began: Nanos, servers: Vec<Verified> },
+}
+
+/// A step in a client's choice of its cluster. Clusters are named by their ids.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ChoiceFact {
+    /// This server begins to claim the waiting clients.
+    Claims(u64),
+    /// Whether this client waits although it finds a cluster. At its start it does not.
+    Waits(bool),
+    /// An event of a claim has made this cluster the client's own.
+    Obeys(u64),
+    /// The client's own cluster, at its start and after each change. `is_stray`: all its running servers are retired, or copies.
+    Uses { cluster: u64, is_stray: bool },
 }

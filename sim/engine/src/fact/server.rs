@@ -328,6 +328,8 @@ pub enum ServerFact {
     Certificate(super::guard::CertificateFact),
     #[doc(hidden)]
     State(super::guard::StateFact),
+    #[doc(hidden)]
+    Choice(super::guard::ChoiceFact),
     /// The token of an instance, or else of its agent, gains or loses its rights, at the first server that applies it.
     #[doc(hidden)]
     OwnToken { host: NodeIndex, service: Option<u32>, is_valid: bool },

@@ -5,7 +5,8 @@
 use std::any::Any;
 use std::fmt::Debug;
 
-use uwasa_core::event::MemberEvent;
+use uwasa_core::command::Command;
+use uwasa_core::event::{MemberEvent, UserEvent};
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::time::Instant;
@@ -47,6 +48,9 @@ pub trait Application: Any + Debug + Send {
 
     /// The gossip node of a process reports members.
     fn on_members(&mut self, process: ProcessId, event: &MemberEvent, pool: &Pool);
+
+    /// The gossip node of a process delivers a user event.
+    fn on_user_event(&mut self, _process: ProcessId, _event: &UserEvent) {}
 
     /// The contact of the process on this host with its cluster, which decides whether it joins its seeds again.
     fn contact(&self, host: NodeIndex, now: Instant) -> Contact;
@@ -140,4 +144,7 @@ pub enum Effect {
     Restart(NodeIndex),
     /// The trigger of this fault has come.
     BeginFault(u32),
+    /// The gossip node of the host broadcasts a user event.
+    #[doc(hidden)]
+    Broadcast(NodeIndex, Box<Command>),
 }

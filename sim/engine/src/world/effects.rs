@@ -85,6 +85,9 @@ impl World<'_> {
                     Command::ForceLeave { name: name.into(), prune: false },
                 );
             }
+            Effect::Broadcast(host, event) => {
+                return self.issue(host, OperationKind::Other, *event);
+            }
             Effect::Crash(host) => self.crash(host),
             Effect::Boot { host, life } => {
                 let presence = self.fabric.presence(host);

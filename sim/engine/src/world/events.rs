@@ -40,7 +40,12 @@ impl World<'_> {
                     );
                 }
             }
-            Event::User(_) => {}
+            Event::User(event) => {
+                let process = ProcessId { host: node, life: self.fabric.presence(node).life };
+                if let Some(application) = &mut self.application {
+                    application.on_user_event(process, &event);
+                }
+            }
         }
     }
 }

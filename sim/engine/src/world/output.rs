@@ -103,6 +103,7 @@ impl World<'_> {
                 }
                 Output::Event(Event::User(event)) => {
                     self.emit_truth(GroundTruth::EventDelivered { node, event: &event });
+                    events.extend(self.application.is_some().then_some(Event::User(event)));
                 }
                 Output::Event(Event::Members(_)) if self.application.is_none() => {
                     if let Some(changed) = &mut self.changed_views {

@@ -38,7 +38,7 @@ pub(crate) const FAULTS: [&str; 22] = [
 /// The `[[fault]]` keys that become restarts.
 pub(super) const RESTARTS: [&str; 2] = ["add_server", "replace_server"];
 /// The `[[work]]` keys that become actions.
-pub const OPERATIONS: [&str; 14] = [
+pub const OPERATIONS: [&str; 15] = [
     "remove_server",
     "terminate",
     "backup",
@@ -53,6 +53,7 @@ pub const OPERATIONS: [&str; 14] = [
     "verify",
     "ready",
     "replace_ca",
+    "claim_clients",
 ];
 
 const FAILURES: [(&str, Failure); 3] =

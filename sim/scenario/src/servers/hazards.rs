@@ -92,6 +92,7 @@ pub(super) fn read(
         "ready" => ActionKind::AskReady,
         "remove_peer" => ActionKind::RemovePeer,
         "confirm_move" => ActionKind::ConfirmMove,
+        "claim_clients" => ActionKind::ClaimClients,
         "corrupt_snapshot" => ActionKind::CorruptSnapshot,
         "slow_download" => ActionKind::SlowDownload,
         "firewall" => ActionKind::Firewall,

@@ -294,6 +294,9 @@ pub enum ActionKind {
     /// `replace_ca`: the agent is asked to delete the CA of `auto_encrypt`.
     #[doc(hidden)]
     ReplaceCa,
+    /// `claim_clients`: the server tells the waiting clients to use its cluster.
+    #[doc(hidden)]
+    ClaimClients,
 }
 
 impl ActionKind {
@@ -332,6 +335,7 @@ impl ActionKind {
                 | Self::Verify
                 | Self::AskReady
                 | Self::ReplaceCa
+                | Self::ClaimClients
         )
     }
 

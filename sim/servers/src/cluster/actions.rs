@@ -167,6 +167,7 @@ impl Cluster {
             ActionKind::RemovePeer => self.remove_peer(host),
             ActionKind::ReplaceCa => self.replace_ca(host),
             ActionKind::ConfirmMove => self.confirm_move(host),
+            ActionKind::ClaimClients => self.claim_clients(host),
             ActionKind::Diverge => self.give(host, super::host::Task::Diverge),
             ActionKind::Edit(edit) => self.give(host, super::host::Task::Edit(edit, begins)),
             ActionKind::RemoveServer if it.process.is_none() => {

@@ -48,6 +48,10 @@ impl Cluster {
             Some("would replace the disk of a server")
         } else if needs_data && (!it.is_server || is_empty()) {
             Some("has no data of a server")
+        } else if kind == ActionKind::ClaimClients
+            && it.server().is_none_or(|it| it.hello().cluster.is_none())
+        {
+            Some("runs no server of a cluster")
         } else if kind == ActionKind::RemovePeer && self.leader().is_none() {
             Some("cannot be removed without a leader")
         } else if kind != ActionKind::TransferLeader {

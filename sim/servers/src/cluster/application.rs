@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use uwasa_catalog::agent::Input;
-use uwasa_core::event::MemberEvent;
+use uwasa_core::event::{MemberEvent, UserEvent};
 use uwasa_core::pool::Pool;
 use uwasa_sim_engine::fact::WorldView;
 use uwasa_sim_engine::observer::Observers;
@@ -90,6 +90,10 @@ impl Application for Cluster {
 
     fn on_members(&mut self, process: ProcessId, event: &MemberEvent, pool: &Pool) {
         self.on_gossip(process, event, pool);
+    }
+
+    fn on_user_event(&mut self, process: ProcessId, event: &UserEvent) {
+        self.pass_claim_on(process, event);
     }
 
     fn contact(&self, host: NodeIndex, now: Instant) -> Contact {

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use uwasa_catalog::agent::{
-    Agent, AgentTokens, ClusterError, Input, LinkId, Member, MemberStatus, Output, RequestId,
-    Response,
+    Agent, AgentTokens, Claim, ClusterError, Input, LinkId, Member, MemberStatus, Output,
+    RequestId, Response,
 };
 use uwasa_catalog::api::RequestContext;
 use uwasa_catalog::entry::Coordinate;
@@ -88,6 +88,8 @@ pub(super) enum Task {
     /// Its state store is damaged.
     Diverge,
     Certificate(certificates::Step),
+    /// Gossip has delivered an event of a claim.
+    Claim(bytes::Bytes),
 }
 
 impl Task {
@@ -137,6 +139,10 @@ pub(super) struct Process {
     pub(super) tls: Option<Box<Tls>>,
     /// Its dials whose certificate the server at this address has refused.
     pub(super) refused: BTreeMap<LinkId, SocketAddr>,
+    /// The last claim of this server.
+    pub(super) claim: Option<Claim>,
+    /// What was last reported of this client: whether it waits, and its own cluster.
+    pub(super) choice: (bool, Option<u64>),
 }
 
 impl Process {
@@ -166,6 +172,8 @@ impl Process {
             is_provisioning: false,
             tls: plan.guards.certificate_lifetime.map(|_| Box::default()),
             refused: BTreeMap::new(),
+            claim: None,
+            choice: (false, None),
         })
     }
 }
@@ -383,6 +391,7 @@ impl Cluster {
             Task::Read(readable) => self.read(host, readable, context),
             Task::ReadWan(inbound) => self.read_wan(host, inbound, now),
             Task::Submit(caller, request) => self.take_request(host, caller, request, context),
+            Task::Claim(payload) => self.take_claim(host, &payload, now),
             Task::Diverge => process.agent.diverge(),
             Task::SetTokens(tokens) => process.agent.set_tokens(tokens, now),
             Task::Certificate(step) => self.run_certificate(host, step, context),
@@ -450,6 +459,7 @@ impl Cluster {
     pub(super) fn drain(&mut self, host: NodeIndex, context: &mut Context<'_>) {
         let holders = self.observe(host, context);
         self.observe_views(host, context);
+        self.observe_choice(host);
         while let Some(output) = self.process(host).and_then(|it| it.agent.next_output()) {
             #[cfg(test)]
             let Some(output) = self.intercept(host, output) else { continue };

@@ -7,7 +7,7 @@ use uwasa_catalog::agent::restore::{Next, Restore};
 use uwasa_catalog::agent::{self, ClusterError, Response};
 use uwasa_catalog::rpc::{BackupCall, RpcRequest};
 use uwasa_catalog::store::Snapshot;
-use uwasa_catalog::store::restore::{Backup, read_backup};
+use uwasa_catalog::store::restore::{Backup, Origin, read_backup};
 use uwasa_sim_engine::fact::ServerFact;
 use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex, Trigger};
 
@@ -26,6 +26,12 @@ pub(super) struct Operator {
     restore: Option<Restoring>,
 }
 
+/// A backup.
+pub(super) struct Archive {
+    state: Vec<u8>,
+    origin: Option<Origin>,
+}
+
 /// A restore, with the chunks that it has not read yet.
 struct Restoring {
     restore: Restore,
@@ -34,14 +40,15 @@ struct Restoring {
 }
 
 impl Restoring {
-    fn new(backup: &[u8], id: Uuid) -> Self {
+    fn new(backup: &Archive, id: Uuid) -> Self {
         let mut chunks = VecDeque::new();
-        let read = read_backup(backup, &mut |chunk| {
+        let read = read_backup(&backup.state[..], &mut |chunk| {
             chunks.push_back(chunk);
             true
         });
         read.expect("a backup in memory is intact");
-        Self { restore: Restore::new(id), chunks, bytes: backup.len() as u64 }
+        chunks.extend(backup.origin.clone().map(Origin::into_chunk));
+        Self { restore: Restore::new(id), chunks, bytes: backup.state.len() as u64 }
     }
 
     fn read(&mut self) -> Next {
@@ -134,7 +141,10 @@ impl Cluster {
         };
         let mut bytes = Vec::new();
         Backup::of(store).write(&mut bytes).expect("writing to memory never fails");
-        self.backups.insert(it.backup, bytes);
+        let server = &self.hosts[host as usize];
+        let cluster = server.agent().and_then(|it| it.hello().cluster);
+        let origin = cluster.map(|id| Origin::new(&server.context.datacenter, id));
+        self.backups.insert(it.backup, Archive { state: bytes, origin });
         self.facts
             .emit(host, ServerFact::BackedUp { backup: it.backup, index: store.modify_index() });
         self.proceed(host, index, Next::Done(Ok(())));

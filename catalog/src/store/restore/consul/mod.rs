@@ -71,9 +71,17 @@ pub struct Inventory {
     /// Such as `intentions`.
     pub left_out: BTreeMap<String, u64>,
     names: BTreeMap<String, Vec<String>>,
+    origin: super::Origin,
 }
 
 impl Inventory {
+    /// The servers of which the backup was made; `None` if its catalog lists none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn origin(&self) -> Option<&super::Origin> {
+        Some(&self.origin).filter(|it| !it.consul_servers.is_empty())
+    }
+
     fn keep(&mut self, what: &'static str) {
         *self.kept.entry(what).or_default() += 1;
     }

@@ -168,6 +168,9 @@ impl Reader {
             let ((service, listeners), (create_index, modify_index)) =
                 (rows::service(found), rows::indexes(found, index));
             let name = || format!("{node}/{}", service.id);
+            if service.id == "consul" {
+                inventory.origin.add_consul_server(row.text("Datacenter"), row.text("ID"));
+            }
             if rows::is_mesh(found) {
                 inventory.leave_out_named(
                     "the service mesh of proxies and gateways, which stay as plain data",

@@ -1,6 +1,7 @@
 //! One cluster runs at a time, and a new one has every entry that the last one committed. This holds whoever is to blame,
-//! unless the scenario declares the damage.
+//! unless the scenario declares the damage. Clients choose among clusters as the manual says.
 
+mod clients;
 mod successors;
 
 use uwasa_sim_engine::check::Finding;
@@ -19,6 +20,7 @@ pub(super) struct Checker {
     recoveries: usize,
     has_lost: bool,
     successors: successors::Successors,
+    clients: clients::Clients,
 }
 
 impl Checker {
@@ -50,6 +52,7 @@ impl ClusterChecker for Checker {
         if let Some(flaw) = self.successors.observe(Moment { at, node }, fact, truth) {
             finding.violate(at, || format!("{} {flaw}", truth.name(node)));
         }
+        self.clients.observe(Moment { at, node }, fact, truth, finding);
         match *fact {
             ServerFact::Agreed(entry) if truth.is_current(node) => {
                 self.committed = self.committed.max((entry.index, entry.term));
@@ -94,6 +97,10 @@ impl ClusterChecker for Checker {
             }
             _ => {}
         }
+    }
+
+    fn tick(&mut self, at: Nanos, truth: &Truth, finding: &mut Finding) {
+        self.clients.tick(at, truth, finding);
     }
 
     fn obstacle(&self, _: Nanos, _: NodeIndex, truth: &Truth) -> Option<&'static str> {

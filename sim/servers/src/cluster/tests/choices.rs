@@ -26,11 +26,23 @@ fn boot_originals(world: &mut Testbed) {
     put(world, 0, "/v1/kv/retired", "");
 }
 
+/// Delivers a claim of this server to one client.
+pub(super) fn claim(world: &mut Testbed, server: usize, client: usize) {
+    let process = world.cluster.hosts[server].process.as_mut().unwrap();
+    let payload = process.agent.new_claim().unwrap().encode();
+    for _ in 0..2 {
+        world.input(client, Input::Claim(payload.clone()));
+        world.pass(SECOND);
+    }
+}
+
 /// Asserts that a client answers neither writes nor stale reads, and returns its reason.
 fn refusal(world: &mut Testbed, client: usize) -> String {
     assert_eq!(ask(world, client, "GET", "/v1/kv/k?stale", "").0, 500);
     let (status, text) = ask(world, client, "PUT", "/v1/kv/k", "3");
     assert!(status == 500 && text.starts_with("No cluster leader: "), "{text}");
+    assert!(text.ends_with("consul operator claim-clients"), "{text}");
+    assert!(world.agent(client).waits_for_cluster());
     text
 }
 
@@ -47,14 +59,14 @@ fn a_client_does_not_return_to_retired_servers_that_boot_first() {
             world.start(CLIENT);
         }
         let text = refusal(&mut world, CLIENT);
-        assert!(text.contains("n0, n1, n2") && text.contains("known-servers.json"), "{text}");
+        assert!(text.contains("n0, n1, n2"), "{text}");
         servers.iter().for_each(|it| world.boot(*it));
         assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 2);
     }
 }
 
 #[test]
-fn a_client_that_was_added_after_the_move_shuns_the_retired_servers_until_it_forgets() {
+fn a_client_that_was_added_after_the_move_shuns_the_retired_servers_until_they_claim_it() {
     let (mut world, _) = cluster(1);
     let servers = move_all(&mut world);
     let added = world.add_machine(None);
@@ -62,8 +74,15 @@ fn a_client_that_was_added_after_the_move_shuns_the_retired_servers_until_it_for
     servers.iter().for_each(|it| world.lose(*it));
     boot_originals(&mut world);
     refusal(&mut world, added);
+    let unconnected = |world: &mut Testbed| {
+        get(world, 1, "/v1/operator/claim-clients")["Unconnected"].to_string()
+    };
+    assert_eq!(unconnected(&mut world), r#"["n3","n7"]"#);
+    claim(&mut world, 1, added);
+    assert_eq!(get(&mut world, added, "/v1/kv/k?raw"), 1);
+    assert_eq!(unconnected(&mut world), r#"["n3"]"#);
+    servers.iter().for_each(|it| world.boot(*it));
     world.kill(added);
-    world.files(added).remove("known-servers.json").unwrap();
     world.start(added);
     assert_eq!(get(&mut world, added, "/v1/kv/k?raw"), 1);
 }
@@ -78,7 +97,7 @@ fn a_client_that_cannot_tell_a_successor_from_a_copy_waits_until_one_is_stopped(
         let client = if is_new { world.prepare(None) } else { CLIENT };
         world.boot(client);
         let text = refusal(&mut world, client);
-        assert!(["n0, n1, n2", "n4, n5, n6", "force-leave"].iter().all(|it| text.contains(it)));
+        assert!(["n0, n1, n2", "n4, n5, n6"].iter().all(|it| text.contains(it)));
         (0..3).for_each(|old| world.lose(old));
         assert_eq!(get(&mut world, client, "/v1/kv/k?raw"), 2);
     }
@@ -92,7 +111,7 @@ fn a_client_that_was_suspended_during_the_move_does_not_take_the_successor_for_a
     move_all(&mut world);
     boot_originals(&mut world);
     world.pass(200 * SECOND);
-    assert!(refusal(&mut world, CLIENT).contains("may have moved"));
+    assert!(refusal(&mut world, CLIENT).contains("sees two clusters"));
 }
 
 #[test]
@@ -171,4 +190,21 @@ fn a_client_prefers_the_server_with_data_to_empty_ones() {
         world.start(CLIENT);
         assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw&stale"), 1);
     }
+}
+
+#[test]
+fn the_preview_of_a_claim_counts_the_clients_of_all_servers_and_names_those_that_are_silent() {
+    let (mut world, leader) = cluster(1);
+    (0..5).for_each(|_| _ = world.add_machine(None));
+    world.pass(5 * SECOND);
+    let preview = "/v1/operator/claim-clients";
+    for server in 0..3 {
+        let all_connected = r#"{"MissingServers":[],"Unconnected":[]}"#;
+        assert_eq!(ask(&mut world, server, "GET", preview, "").1, all_connected);
+    }
+    let (status, text) = ask(&mut world, CLIENT, "GET", preview, "");
+    assert!(status == 400 && text.contains("run the command on a server"), "{text}");
+    let frozen = (leader + 1) % 3;
+    world.pause(frozen, 10 * SECOND);
+    assert_eq!(get(&mut world, leader, preview)["MissingServers"][0], format!("n{frozen}"));
 }

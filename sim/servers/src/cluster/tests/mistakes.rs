@@ -252,6 +252,8 @@ fn a_client_stays_with_its_cluster_through_restarts_and_an_outage() {
     (0..3).for_each(|server| world.boot(server));
     assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
     (0..3).for_each(|server| world.gossip(server, MemberStatus::Left));
+    assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 500);
+    super::choices::claim(&mut world, rival, CLIENT);
     assert_eq!(ask(&mut world, CLIENT, "GET", "/v1/kv/k", "").0, 404);
 }
 

@@ -13,6 +13,7 @@ mod routine;
 pub(super) mod script;
 mod sessions;
 mod testbed;
+mod watchers;
 
 fn is_heavy() -> bool {
     std::env::var_os("UWASA_HEAVY").is_some()

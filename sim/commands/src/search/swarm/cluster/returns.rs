@@ -36,7 +36,7 @@ pub(super) fn draw(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) ->
 
 fn originals(mut at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
     draft.labels.insert("operation: the originals of moved servers boot");
-    let hosts = cast(dice);
+    let (hosts, moved) = (cast(dice), at);
     draft.fault(at, [("crash", texts(&hosts))]);
     for (host, spare) in hosts.iter().zip((SERVERS..).map(name)) {
         at += dice.time(10 * MILLISECOND, 2 * SECOND);
@@ -46,8 +46,8 @@ fn originals(mut at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> N
         );
     }
     at += MOVE;
-    let failure = at;
-    for host in &hosts[..dice.pick(&[1, 2, SERVERS, SERVERS])] {
+    let (failure, booting) = (at, dice.pick(&[1, 2, SERVERS, SERVERS]));
+    for host in &hosts[..booting] {
         at += dice.time(0, 2 * SECOND);
         draft.fault(at, [("restart", host.as_str().into())]);
     }
@@ -60,8 +60,26 @@ fn originals(mut at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> N
         }
         at += MOVE;
         draft.fault(at, [("restart", texts(servers.map(name)))]);
+    } else if booting == SERVERS && size.nodes > 2 * SERVERS {
+        return claim(moved, at, dice, size, draft);
     }
     at
+}
+
+/// A client is switched off from before the move until the originals have booted. It then finds its own cluster and a successor,
+/// and waits for the operator.
+fn claim(moved: Nanos, booted: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
+    draft.labels.insert("operation: the moved servers claim a waiting client");
+    let (client, back) = (name(size.nodes - 1), booted + 15 * SECOND);
+    draft.fault(moved - SECOND / 10, [("crash", client.as_str().into())]);
+    draft.fault(back, [("restart", client.as_str().into())]);
+    let claimed = back + dice.time(3 * SECOND, 6 * SECOND);
+    draft.work(claimed, [("claim_clients", dice.pick(&["leader", "follower"]).into())]);
+    if dice.percent(50) {
+        // It must remember the claim.
+        draft.fault(claimed + 5 * SECOND, [("restart", client.into())]);
+    }
+    claimed + 5 * SECOND
 }
 
 /// A staging cluster starts on copies of all disks, and later reaches the network of the original.
@@ -85,6 +103,15 @@ fn copies(at: Nanos, dice: &mut Dice, size: Size, draft: &mut Draft) -> Nanos {
     let (own, failure) = (texts((0..SERVERS).map(name)), back + MOVE);
     draft.fault(failure, [("crash", own.clone())]);
     draft.fault(failure + MOVE, [("restart", own)]);
+    if dice.percent(70) {
+        // The clients work when they hear it. Those that restart while they wait may hear it again, by push/pull.
+        draft.labels.insert("operation: the copy claims working clients");
+        draft.work(failure - 18 * SECOND, [("claim_clients", name(SERVERS).into())]);
+        if dice.percent(50) {
+            let clients = texts((2 * SERVERS..size.nodes).map(name));
+            draft.fault(failure + dice.time(SECOND, 20 * SECOND), [("restart", clients)]);
+        }
+    }
     failure + MOVE
 }
 

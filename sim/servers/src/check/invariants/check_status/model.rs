@@ -8,6 +8,8 @@ use uwasa_sim_engine::fact::{Health, check_id, maintenance_id};
 use uwasa_sim_scenario::{Alias, Check, Edit, Nanos, NodeIndex, Servers, Service};
 
 const DEREGISTER_MIN: Nanos = 60 * SECOND;
+/// A check that begins critical first runs within this time.
+const FIRST_RUN_MAX: Nanos = SECOND;
 
 #[derive(Debug)]
 pub(super) struct State {
@@ -87,8 +89,7 @@ impl State {
             (now >= self.due && self.status != Health::Critical)
                 .then_some("is not critical after its TTL")
         } else {
-            (now >= self.due.max(self.hangs_until))
-                .then_some("has not run for more than its interval")
+            (now >= self.due.max(self.hangs_until)).then_some("has not run in time")
         }
     }
 }
@@ -179,6 +180,9 @@ impl Model {
             self.checks.entry(id).or_insert_with(|| State::new(service, Some(spec), status, now));
         (check.successes, check.failures) = (0, 0);
         check.schedule(now);
+        if check.status == Health::Critical && !check.has_ttl() {
+            check.due = check.due.min(now + FIRST_RUN_MAX);
+        }
     }
 
     fn register(&mut self, service: &Service, source: Source, now: Nanos) {

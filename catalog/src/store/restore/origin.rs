@@ -1,0 +1,122 @@
+//! Where the restored backups came from. Clients take a cluster for the successor of its origin.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::store::{Snapshot, Store};
+
+/// How many different origins a state remembers. All but one of them would have to be ignored before the limit matters.
+const ORIGINS_MAX: usize = 8;
+/// The greeting of a server carries these ids, so a backup must not make it large.
+const CONSUL_SERVERS_MAX: usize = 32;
+const NODE_ID_BYTES_MAX: usize = 64;
+
+/// The cluster of which a backup was made.
+#[doc(hidden)]
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Origin {
+    /// Empty if the backup does not say.
+    pub(crate) datacenter: String,
+    /// `None` for HashiCorp's Consul, which has no cluster id.
+    pub(crate) cluster: Option<u64>,
+    /// The node ids of Consul's servers, which stand in for that.
+    pub(crate) consul_servers: BTreeSet<String>,
+}
+
+impl Origin {
+    /// A cluster of Uwasa.
+    #[must_use]
+    pub fn new(datacenter: &str, cluster: u64) -> Self {
+        Self { datacenter: datacenter.to_owned(), cluster: Some(cluster), ..Self::default() }
+    }
+
+    /// Adds a server that the catalog in a backup of Consul lists.
+    pub(super) fn add_consul_server(&mut self, datacenter: String, node_id: String) {
+        if (1..=NODE_ID_BYTES_MAX).contains(&node_id.len())
+            && self.consul_servers.len() < CONSUL_SERVERS_MAX
+        {
+            self.datacenter = datacenter;
+            self.consul_servers.insert(node_id);
+        }
+    }
+
+    /// The chunk that records this origin in a restore. It has no rows, so servers of earlier releases restore the same state.
+    #[must_use]
+    pub fn into_chunk(self) -> Snapshot {
+        Snapshot { origins: vec![self], ..Snapshot::none_of(&Store::default()) }
+    }
+}
+
+/// Appends the origins of a later restore.
+pub(in crate::store) fn append(origins: &mut Vec<Origin>, later: Vec<Origin>) {
+    for origin in later {
+        origins.retain(|it| *it != origin);
+        origins.push(origin);
+    }
+    origins.drain(..origins.len().saturating_sub(ORIGINS_MAX));
+}
+
+impl Store {
+    /// The origin of the latest restore that came from another cluster of this datacenter. The state does not know its own
+    /// cluster or datacenter, so it records every origin, and the caller says which to skip.
+    pub(crate) fn origin(&self, datacenter: &str, is_own: impl Fn(u64) -> bool) -> Option<&Origin> {
+        self.restores.origins.iter().rev().find(|it| {
+            (it.datacenter.is_empty() || it.datacenter.eq_ignore_ascii_case(datacenter))
+                && !it.cluster.is_some_and(&is_own)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::mutant::Planted;
+    use crate::store::Chunks;
+    use crate::store::restore::{Backup, Step, read_backup};
+
+    /// Restores an empty backup into cluster 1 of `dc1`, and returns the origin that its servers then announce.
+    fn restore(store: &mut Store, origin: Option<Origin>) -> Option<u64> {
+        let id = Uuid::from_u64_pair(0, store.index());
+        let chunk = origin.map_or_else(|| Snapshot::of(&Store::default()), Origin::into_chunk);
+        for step in
+            [Step::Begin(id), Step::Chunk(id, 0, chunk.encode().into()), Step::Commit(id, 1)]
+        {
+            assert!(store.restore(store.index() + 1, 0, step, Planted::default()).is_ok());
+        }
+        store.origin("dc1", |it| it == 1)?.cluster
+    }
+
+    #[test]
+    fn only_the_latest_restore_from_another_cluster_of_the_datacenter_counts() {
+        let mut store = Store::default();
+        assert_eq!(restore(&mut store, Some(Origin::new("dc1", 1))), None);
+        assert_eq!(restore(&mut store, Some(Origin::new("dc1", 2))), Some(2));
+        assert_eq!(restore(&mut store, Some(Origin::new("DC1", 3))), Some(3));
+        for _ in 0..2 * ORIGINS_MAX {
+            for ignored in [Some(Origin::new("dc1", 1)), Some(Origin::new("dc2", 4)), None] {
+                assert_eq!(restore(&mut store, ignored), Some(3));
+            }
+        }
+        assert_eq!(restore(&mut store, Some(Origin::new("dc1", 2))), Some(2));
+    }
+
+    /// Earlier releases drop the origin, and refuse a backup with a table that they do not know.
+    #[test]
+    fn an_origin_reaches_snapshots_but_neither_the_state_hash_nor_a_backup() {
+        let (mut with, mut without) = (Store::default(), Store::default());
+        restore(&mut with, Some(Origin::new("dc1", 2)));
+        restore(&mut without, None);
+        assert_eq!(with.state_hash(), without.state_hash());
+        let origins =
+            |chunks: Vec<Snapshot>| chunks.iter().map(|it| it.origins.len()).sum::<usize>();
+        assert_eq!(origins(Chunks::new(with.clone()).collect()), 1);
+        assert_eq!(Snapshot::of(&with).store(3).restores.origins, with.restores.origins);
+        let mut bytes = Vec::new();
+        assert!(Backup::of(&with).write(&mut bytes).is_ok());
+        assert!(read_backup(&bytes[..], &mut |chunk| chunk.origins.is_empty()).is_ok());
+    }
+}
