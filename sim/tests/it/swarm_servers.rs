@@ -52,6 +52,21 @@ fn the_shipped_agent_breaks_nothing_and_every_server_invariant_is_put_to_the_tes
     }
 }
 
+/// Claims are too rare to come up in the scenarios above.
+#[test]
+#[ignore = "runs in `cargo campaigns`"]
+fn the_swarm_draws_claims_and_they_break_nothing() {
+    for label in [
+        "operation: the moved servers claim a waiting client",
+        "operation: the copy claims working clients",
+    ] {
+        let mut drawn = (0..4_000).map(|seed| generate_cluster(seed, &Bounds::default()));
+        let found = drawn.find(|it| it.labels.contains(label)).expect(label);
+        let trial = run_text(&found.document.render(), found.seed, "").expect(label);
+        assert_eq!(trial.failures, [], "seed {}", found.seed);
+    }
+}
+
 /// These capsules take seconds each, so only a campaign runs them.
 const SLOW: [&str; 13] = [
     "copied_volumes_wait_for_each_other.toml",
