@@ -183,7 +183,14 @@ fn started(agent: &Agent, want: &Value) -> Wrong {
         }
         let asked = call(agent.ip, ("GET", "/v1/agent/services"), &[], None);
         let Ok(services) = asked.map(|answer| answer.json()) else { return false };
-        let checks = agent.get("/v1/agent/checks");
+        let mut checks = agent.get("/v1/agent/checks");
+        // Consul was recorded before the first run of such a check, which here comes within a second.
+        for (id, check) in checks.as_object_mut().into_iter().flatten() {
+            let runs = check["Interval"].as_str().is_some_and(|it| !it.is_empty());
+            if runs && check["Status"] == "critical" && want["checks"][id]["Output"] == "" {
+                check["Output"] = "".into();
+            }
+        }
         let matcher = Matcher::new(&[]);
         wrong = Wrong::new();
         for (name, got) in [("services", services), ("checks", checks)] {

@@ -139,8 +139,9 @@ fn interval(cases: &[&Value]) -> Found {
             let times: Vec<f64> = text.lines().filter_map(|line| line.parse().ok()).collect();
             (times.len() >= 4).then_some(times)
         });
-        // The smallest gap counts, because a busy machine only lengthens gaps.
-        let least = times.windows(2).map(|pair| pair[1] - pair[0]).fold(f64::INFINITY, f64::min);
+        // The first gap is random. Of the others the smallest counts, because a busy machine only lengthens gaps.
+        let least =
+            times[1..].windows(2).map(|pair| pair[1] - pair[0]).fold(f64::INFINITY, f64::min);
         #[expect(clippy::cast_possible_truncation, reason = "it is a few seconds")]
         let rounded = least.round() as i64;
         (name(case), json!({"gap_s_rounded": [rounded]}))

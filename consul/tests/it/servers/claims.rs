@@ -55,7 +55,7 @@ fn a_client_refuses_the_origin_of_a_backup_until_that_claims_it() {
     old.stop(Signal::SIGKILL);
     run(new.start().ready(), &["snapshot", "restore", &backup]);
     // The client has never met the old server.
-    write_with_retry(client.start().ready(), "new");
+    write_with_retry(client.start(), "new");
     wait_for("the client knows the origin", || predecessors(client).is_array());
     new.stop(Signal::SIGKILL);
     client.stop(Signal::SIGKILL);
