@@ -69,6 +69,8 @@ fn a_failover_to_a_lagging_server_ends_no_query() {
         let (mut world, leader) = cluster(seed);
         let (lagging, other) = ((leader + 1) % 3, (leader + 2) % 3);
         world.kill(lagging);
+        // A read moves the client away from that server, whereas a write might fail.
+        get(&mut world, CLIENT, "/v1/catalog/nodes");
         let queries = watch_all(&mut world, CLIENT);
         // For 3 s the client reaches only the server that has missed the writes, and that one no leader.
         world.kill(leader);
