@@ -223,6 +223,15 @@ impl<T> BroadcastQueue<T> {
         }
     }
 
+    /// Drops a broadcast if it is still queued. `bytes` gives the length with which it was queued.
+    pub(crate) fn remove(&mut self, ticket: Ticket, bytes: impl FnOnce(&T) -> usize) {
+        if let Some(entry) = self.store.entries.get(&ticket.0) {
+            let bytes = u32::try_from(bytes(&entry.item)).expect("a broadcast is far below 4 GiB");
+            self.store.buckets.remove(bytes, ticket.0);
+            self.finish(ticket.0);
+        }
+    }
+
     /// Drops broadcasts from the end of the order until `keep` remain. Returns how many were dropped.
     pub(crate) fn prune(&mut self, keep: usize) -> usize {
         let before = self.len;

@@ -16,14 +16,19 @@ pub enum Release {
     V0_1_4,
     V0_1_5,
     V0_1_6,
+    V0_1_7,
 }
 
 impl Release {
     /// This one.
-    pub const CURRENT: Self = Self::V0_1_6;
+    pub const CURRENT: Self = Self::V0_1_7;
     /// Those that a scenario can name. The switches alone tell the earlier ones apart.
-    pub const NAMED: [(&str, Self); 3] =
-        [("0.1.4", Self::V0_1_4), ("0.1.5", Self::V0_1_5), ("0.1.6", Self::V0_1_6)];
+    pub const NAMED: [(&str, Self); 4] = [
+        ("0.1.4", Self::V0_1_4),
+        ("0.1.5", Self::V0_1_5),
+        ("0.1.6", Self::V0_1_6),
+        ("0.1.7", Self::V0_1_7),
+    ];
 
     /// That of a capsule or flight recording that names none.
     #[must_use]
@@ -72,6 +77,16 @@ pub enum Correction {
     Search,
     /// A `dead` message from another member leaves the suspect the shortest timeout for its refutation.
     TimeToRefute,
+    /// At the first answer of a `Search`, a node queues its recent user events and queries again.
+    Resend,
+    /// A node without a snapshot drops a resent query unless it is known to be newer than the node's first join.
+    ResentQueries,
+    /// A join without replay skips the events of a peer that lists members whom the node has not seen join.
+    Strangers,
+    /// While acks arrive late, the ping of a suspect waits longer for its answer.
+    LateAcks,
+    /// `TimeToRefute` is at most that of a LAN, if the suspect leaves several pings unanswered.
+    FasterVerdicts,
 }
 
 impl Correction {
@@ -91,6 +106,12 @@ impl Correction {
             Self::NewSeeds => (Release::V0_1_6, !rules.is_serf()),
             Self::Search => (Release::V0_1_6, rules.ring_gossip && !rules.legacy_rules),
             Self::TimeToRefute => (Release::V0_1_6, rules.verify_deaths && !rules.legacy_rules),
+            Self::Resend => (Release::V0_1_7, rules.ring_gossip && !rules.legacy_rules),
+            Self::ResentQueries => (Release::V0_1_7, rules.skip_old_queries),
+            Self::Strangers => (Release::V0_1_7, rules.catch_up_events),
+            Self::LateAcks | Self::FasterVerdicts => {
+                (Release::V0_1_7, rules.verify_deaths && !rules.legacy_rules)
+            }
         };
         applies && rules.release >= since
     }
@@ -142,6 +163,14 @@ mod tests {
             (Search, Release::V0_1_6, StateRules { legacy_rules: true, ..on }),
             (TimeToRefute, Release::V0_1_6, StateRules { verify_deaths: false, ..on }),
             (TimeToRefute, Release::V0_1_6, StateRules { legacy_rules: true, ..on }),
+            (Resend, Release::V0_1_7, StateRules { ring_gossip: false, ..on }),
+            (Resend, Release::V0_1_7, StateRules { legacy_rules: true, ..on }),
+            (ResentQueries, Release::V0_1_7, StateRules { skip_old_queries: false, ..on }),
+            (Strangers, Release::V0_1_7, StateRules { catch_up_events: false, ..on }),
+            (LateAcks, Release::V0_1_7, StateRules { verify_deaths: false, ..on }),
+            (LateAcks, Release::V0_1_7, StateRules { legacy_rules: true, ..on }),
+            (FasterVerdicts, Release::V0_1_7, StateRules { verify_deaths: false, ..on }),
+            (FasterVerdicts, Release::V0_1_7, StateRules { legacy_rules: true, ..on }),
         ];
         for (correction, since, without) in table {
             assert!(!correction.holds(&without) && !correction.holds(&StateRules::serf()));

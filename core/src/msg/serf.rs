@@ -94,6 +94,9 @@ pub struct JoinIntent<'a> {
 pub const QUERY_FLAG_ACK: u32 = 1;
 /// Bit of [`QueryMessage::flags`]: not to be forwarded by gossip.
 pub const QUERY_FLAG_NO_BROADCAST: u32 = 2;
+/// Bit of [`QueryMessage::flags`]: a node that is cut off has sent the query again, so it may be several seconds old.
+#[doc(hidden)]
+pub const QUERY_FLAG_RESENT: u32 = 4;
 /// Bit of [`QueryResponse::flags`]: an ack.
 pub const RESPONSE_FLAG_ACK: u32 = 1;
 
@@ -112,7 +115,7 @@ pub struct QueryMessage<'a> {
     pub source_node: &'a str,
     /// Encoded [`Filter`]s. Without any, the query is for all members.
     pub filters: Vec<&'a [u8]>,
-    /// [`QUERY_FLAG_ACK`], [`QUERY_FLAG_NO_BROADCAST`]; other bits are ignored.
+    /// [`QUERY_FLAG_ACK`], [`QUERY_FLAG_NO_BROADCAST`], and 4 in a query that is sent again; other bits are ignored.
     pub flags: u32,
     /// How many members relay each reply, in addition to the direct copy.
     pub relay_factor: u8,

@@ -473,6 +473,7 @@ impl Node {
                     swim.on_timer(due, kind, &mut cx);
                     if kind == TimerKind::ProbeTick {
                         serf.review_mass_failure(swim, &mut cx);
+                        serf.expire_recent(&cx);
                     }
                     self.note_blocked(kind);
                 }
@@ -499,6 +500,9 @@ impl Node {
     fn settle(&mut self, turn: &mut Turn<'_>) {
         self.carry_out(turn);
         let (serf, swim, mut cx) = self.serf(turn);
+        if swim.take_first_answer() {
+            serf.resend_recent(swim, &mut cx);
+        }
         serf.check_broadcasts(swim, &mut cx);
         serf.send_delayed_events(swim, &mut cx);
         self.carry_out(turn);

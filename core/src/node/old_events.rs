@@ -57,8 +57,8 @@ impl Node {
             || past.is_new
             || past.before_leave.is_some()
             || past.history_merges > 0
-            // A common member shows that a member joins its own cluster.
-            || join && self.joins.ignores_old_events()
+            // A common member shows that a member joins its own cluster, and every join introduces strangers.
+            || join && !self.joins.asked.is_empty()
     }
 
     /// Whether a new node dials its own address in this session, after gossip has told it of a member. A state does not name its
@@ -109,7 +109,11 @@ impl Node {
             !left.contains(name)
                 && (name == me || record.is_some_and(|it| it.status != MemberStatus::Left))
         };
-        if join && is_asked && (self.joins.has_first() || !names.any(is_member)) {
+        let is_strange = || {
+            Correction::Strangers.holds(self.config.rules())
+                && self.serf.may_offer_history(state, &self.swim, pool)
+        };
+        if join && is_asked && (self.joins.has_first() || !names.any(is_member) || is_strange()) {
             OldEvents::Skip
         } else if past.history_merges > 0 && is_established() {
             OldEvents::WithholdRest

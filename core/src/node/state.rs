@@ -231,6 +231,12 @@ impl Node {
         }
         // Joins and departures of this exchange come before what the Serf state says about them.
         self.carry_out(turn);
+        if join {
+            self.serf.note_join(self.now);
+            if !self.joins.asked.is_empty() && Correction::Strangers.holds(self.config.rules()) {
+                self.serf.introduce_members(&state, &self.swim, turn.pool);
+            }
+        }
         let origin = Origin {
             has_same_statuses: state.knows_statuses() && self.is_said(|_| true),
             is_self: may_be_own && state.clocks.event <= self.serf.events.time(),

@@ -4,6 +4,7 @@
 
 pub(crate) mod catch_up;
 pub(crate) mod newcomer;
+mod strangers;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -24,6 +24,12 @@ impl Serf {
         unsent.queued.extend(ticket.map(|it| (unsent.count, it)));
     }
 
+    /// An event was queued anew. If it is an own one, a flush waits for the new transmissions.
+    pub(super) fn renew_own_event(&mut self, old: Ticket, new: Ticket) {
+        let own = self.pace.unsent.iter_mut().flat_map(|it| &mut it.queued);
+        own.filter(|it| it.1 == old).for_each(|it| it.1 = new);
+    }
+
     /// The events from before the flush that lack transmissions.
     pub(crate) fn flush_events(&mut self, begins: bool) -> usize {
         let delayed = self.pace.delayed.len();

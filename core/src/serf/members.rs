@@ -105,6 +105,7 @@ impl Serf {
                         status = MemberStatus::Leaving;
                     }
                 }
+                self.note_new_member(id, ltime, cx);
             }
             Some(old) => {
                 self.spare(id, cx);
@@ -122,6 +123,7 @@ impl Serf {
             self.restart_healing(None, cx);
             swim.on_return(cx);
         }
+        self.note_join(cx.now);
         set_status(id, status, ltime, swim, cx);
         self.tell(MemberEventKind::Join, id, swim, cx);
     }
@@ -161,7 +163,9 @@ impl Serf {
         cx: &mut SwimCx<'_>,
     ) -> bool {
         let is_new = self.join_intent(intent, EventPath::Gossip, swim, cx);
+        self.introduce(intent.node, cx.pool);
         if is_new {
+            self.note_join(cx.now);
             let message = cx.pool.share_join(intent.node, message);
             self.outgoing.push(QueueKind::Intent, message, swim, cx);
         }

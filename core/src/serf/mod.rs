@@ -22,6 +22,7 @@ pub(crate) mod outgoing;
 mod pace;
 mod pipeline;
 pub(crate) mod query;
+mod resend;
 pub(crate) mod seeds;
 pub(crate) mod state;
 mod turns;
@@ -105,6 +106,8 @@ pub(crate) struct Serf {
     seeds: Option<Box<seeds::Seeds>>,
     #[serde(default)]
     mass_failure: Option<Box<mass_failure::MassFailure>>,
+    #[serde(default)]
+    recent: resend::Recent,
 }
 
 impl Serf {
@@ -112,6 +115,7 @@ impl Serf {
     pub(crate) fn redact(&mut self, redactor: &Redactor) {
         self.keyring = redactor.keyring(&self.keyring);
         self.outgoing.redact(redactor);
+        self.recent.redact(redactor);
         self.events.redact(redactor);
         self.newcomer.iter_mut().for_each(|newcomer| newcomer.redact(redactor));
         self.pace.redact(redactor);
@@ -158,6 +162,7 @@ impl Serf {
                 ..CatchUp::default()
             },
             mass_failure: None,
+            recent: resend::Recent::default(),
             reconnect_phase: match config.timer_phase {
                 TimerPhase::Random => rng.stagger(reconnect),
                 TimerPhase::Aligned => 0,
@@ -233,7 +238,7 @@ impl Serf {
             if cx.config.is_mutant(Mutant::EventForwardedChanged) {
                 message = renamed(&event);
             }
-            self.outgoing.push(QueueKind::Event, message, swim, cx);
+            self.broadcast(QueueKind::Event, message, swim, cx);
             self.deliver_user(event, EventPath::Gossip, cx);
         }
     }

@@ -82,6 +82,12 @@ impl Outgoing {
         self.note_empty();
     }
 
+    /// Drops a message if it is still queued.
+    pub(super) fn remove(&mut self, kind: QueueKind, ticket: Ticket) {
+        self.queues[kind as usize].remove(ticket, queued_len);
+        self.note_empty();
+    }
+
     /// Messages that wait in one queue.
     pub(crate) fn len(&self, kind: QueueKind) -> usize {
         self.queues[kind as usize].len()
@@ -100,8 +106,7 @@ impl Outgoing {
         swim: &Swim,
         cx: &mut SwimCx<'_>,
     ) -> Option<Ticket> {
-        // The byte in front of it says "user message".
-        let bytes = message.len() + 1;
+        let bytes = queued_len(&message);
         if bytes + 2 > cx.config.gossip_room() {
             // It would never fit a packet and only take the place of others.
             bump(&mut cx.stats.broadcasts_pruned);
@@ -214,6 +219,11 @@ impl Outgoing {
     fn note_empty(&mut self) {
         self.empty = self.queues.iter().all(BroadcastQueue::is_empty);
     }
+}
+
+/// The length of a message with the byte in front of it, which says "user message".
+fn queued_len(message: &Bytes) -> usize {
+    message.len() + 1
 }
 
 fn is_overloaded(queue: &BroadcastQueue<Bytes>, kind: QueueKind, config: &Config) -> bool {

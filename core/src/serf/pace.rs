@@ -165,7 +165,7 @@ impl Serf {
         let result = sent.map(|(event, message)| {
             let ltime = event.ltime;
             self.pace.free_at = cx.now.plus_nanos(DELAY_MAX);
-            queued = self.outgoing.push(QueueKind::Event, message, swim, cx);
+            queued = self.broadcast(QueueKind::Event, message, swim, cx);
             if let Some(ticket) = queued
                 && self.is_paced(swim, cx.config)
                 && !cx.config.rules().legacy_rules

@@ -5,6 +5,7 @@
 mod awareness;
 mod fact;
 mod gossip;
+mod late_acks;
 mod merge;
 mod pending_address;
 mod precedence;
@@ -83,6 +84,8 @@ pub(crate) struct Swim {
     returns: returns::Returns,
     #[serde(default)]
     reach: reach::Reach,
+    #[serde(default)]
+    late_acks: late_acks::LateAcks,
     /// The random wait before the first push/pull period is over.
     push_pull_staggered: bool,
 }
@@ -130,6 +133,7 @@ impl Swim {
             gossip_phase: 0,
             returns: returns::Returns::default(),
             reach: reach::Reach::default(),
+            late_acks: late_acks::LateAcks::default(),
             spread: spread::Spread::default(),
             push_pull_staggered,
         };

@@ -11,6 +11,7 @@ use crate::note::Note;
 use crate::pool::{NodeId, ProfileId};
 use crate::stats::{DropReason, bump};
 use crate::swim::reach::Nacks;
+use crate::swim::suspicion::Sent;
 use crate::swim::{Member, Swim};
 use crate::time::{Instant, duration_nanos};
 use crate::timers::{TimerKind, Timers};
@@ -202,6 +203,7 @@ impl Swim {
     /// The window is over without a datagram ack: the stream decides, then the nacks.
     fn judge(&mut self, cx: &mut SwimCx<'_>) {
         let Some(round) = self.probe.take() else { return };
+        self.late_acks.expect(Sent(round.started, round.seq_no), cx);
         if round.stream_acked {
             self.end_probe(&round, ProbeOutcome::Stream, -1, cx);
             return;
@@ -277,6 +279,7 @@ impl Swim {
                 if round.indirect {
                     self.note_loss(cx);
                 }
+                self.late_acks.measure(rtt, cx);
                 self.end_probe(&round, outcome, -1, cx);
                 (!round.indirect).then_some((round.target, rtt))
             }
@@ -286,6 +289,7 @@ impl Swim {
                     return None;
                 }
                 cx.note(|| Note::Acked { seq_no });
+                self.late_acks.on_ack(seq_no, cx);
                 if !self.on_check_ack(seq_no, cx) {
                     cx.stats.drop(DropReason::UnknownSeqNo);
                 }

@@ -40,6 +40,9 @@ pub(super) struct Reach {
     /// No search begins before this time.
     next_search_at: Instant,
     search: Option<Box<Search>>,
+    /// The current input has brought the first answer of a search.
+    #[serde(skip)]
+    has_first_answer: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -128,6 +131,7 @@ impl Reach {
     pub(super) fn on_ack(&mut self, seq_no: u32) -> bool {
         let Some(search) = &mut self.search else { return false };
         let Some(&(_, id)) = search.pings.iter().rfind(|it| it.0 == seq_no) else { return false };
+        self.has_first_answer |= search.answered.is_empty();
         // The member is a gossip target at once: an event that is sent now cannot wait for the end of the search.
         for members in [&mut search.answered, &mut self.reachable] {
             if !members.contains(&id) {
@@ -139,6 +143,11 @@ impl Reach {
 }
 
 impl Swim {
+    /// Whether the current input has brought the first answer of a search. It says so only once.
+    pub(crate) fn take_first_answer(&mut self) -> bool {
+        core::mem::take(&mut self.reach.has_first_answer)
+    }
+
     /// A probe has failed. If most of its relays stay silent too, the fault is probably not the target's.
     pub(super) fn plan_search(&mut self, nacks: Nacks, cx: &mut SwimCx<'_>) {
         let is_lossy = self.reach.indirect_acks.count_ones() >= INDIRECT_ACKS_UNDER_LOSS;

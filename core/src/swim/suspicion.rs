@@ -5,7 +5,10 @@ use smallvec::SmallVec;
 
 use crate::config::Config;
 use crate::math::{shrunk_suspicion, suspicion_timeout};
-use crate::time::{Instant, duration_nanos};
+use crate::time::{Instant, SECOND, duration_nanos};
+
+/// `suspicion_mult` × `probe_interval` of the LAN profile, in nanoseconds.
+const LAN_TIMEOUT: u64 = 4 * SECOND;
 
 /// One running suspicion.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,6 +38,9 @@ pub(super) struct Check {
     pub(super) is_answered: bool,
     /// Confirmations do not move the deadline before this time.
     pub(super) not_before: Instant,
+    /// Set while the node follows a verdict before its own shortest timeout: the number of pings that it still has to send.
+    #[serde(default)]
+    pub(super) pings_left: Option<u8>,
 }
 
 /// When a ping was sent, and its sequence number. Packed, because a partition causes one for each pair of members.
@@ -76,6 +82,16 @@ impl Suspicion {
     pub(super) fn earliest(&self) -> Instant {
         let not_before = self.check.as_ref().map_or(Instant::ZERO, |it| it.not_before);
         self.start.plus_nanos(self.min).max(not_before)
+    }
+
+    /// The deadline that it would have with all its confirmations under the LAN profile, but not before `soonest`. Returns `None`
+    /// unless that is earlier than this node's own settings allow.
+    pub(super) fn lan_deadline(&self, soonest: Instant, config: &Config) -> Option<Instant> {
+        let own = u128::from(config.suspicion_mult) * config.probe_interval.as_nanos();
+        let timeout = (u128::from(self.min) * u128::from(LAN_TIMEOUT)).checked_div(own)?;
+        let not_before = self.check.as_ref()?.not_before.max(soonest);
+        let deadline = self.start.plus_nanos(u64::try_from(timeout).ok()?).max(not_before);
+        (deadline < self.start.plus_nanos(self.min).min(self.deadline)).then_some(deadline)
     }
 
     /// The shortest timeout in nanoseconds.

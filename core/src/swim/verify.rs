@@ -15,13 +15,41 @@ use crate::time::{Instant, duration_nanos};
 use crate::timers::TimerKind;
 use crate::trace::{Cause, MemberState};
 
+/// A node that follows a verdict before its own shortest timeout sends this many pings. They make up for the time in which gossip
+/// could have brought a refutation.
+const FOLLOWING_PINGS: u8 = 5;
+
+/// The times of a check, in nanoseconds.
+#[derive(Clone, Copy)]
+struct Timing {
+    /// How long a ping waits for its ack: `probe_timeout`, or longer while acks arrive late.
+    wait: u64,
+    /// `probe_timeout`. A ping is sent this much earlier than its wait requires.
+    margin: u64,
+}
+
+impl Timing {
+    /// How long before a deadline the check is sent.
+    fn lead(self, suspicion: &Suspicion) -> u64 {
+        self.wait.saturating_add(self.margin).min(suspicion.timeout_min())
+    }
+
+    fn before_deadline(self, suspicion: &Suspicion) -> Instant {
+        Instant::from_nanos(suspicion.deadline().as_nanos().saturating_sub(self.lead(suspicion)))
+    }
+}
+
 impl Swim {
+    fn timing(&self, cx: &SwimCx<'_>) -> Timing {
+        Timing { wait: self.late_acks.timeout(cx), margin: duration_nanos(cx.config.probe_timeout) }
+    }
+
     /// Plans the first check of a new suspicion, before the earliest time at which any member may declare the death.
     pub(super) fn plan_first_check(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
-        let is_on = cx.config.rules().verify_deaths;
+        let (is_on, timing) = (cx.config.rules().verify_deaths, self.timing(cx));
         let Some(suspicion) = self.suspicions.get_mut(&node).filter(|_| is_on) else { return };
         suspicion.check = Some(Check::default());
-        let due = cx.now.plus_nanos(suspicion.timeout_min() - lead(suspicion, cx));
+        let due = cx.now.plus_nanos(suspicion.timeout_min() - timing.lead(suspicion));
         set_due(node, suspicion, Some(due), cx);
     }
 
@@ -29,7 +57,7 @@ impl Swim {
     pub(super) fn check_before_shorter_deadline(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
         let is_stale = |it: &Suspicion| {
             it.check.as_ref().is_some_and(|check| check.sent.is_some())
-                && before_deadline(it, cx) <= cx.now
+                && self.timing(cx).before_deadline(it) <= cx.now
                 && trusted_ping(it, cx.now).is_none()
         };
         match self
@@ -44,17 +72,19 @@ impl Swim {
 
     /// The deadline has moved: a second check precedes it, unless the first one is recent enough.
     fn plan_last_check(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
+        let timing = self.timing(cx);
         let Some(suspicion) = self.suspicions.get_mut(&node) else { return };
         let Some(Sent(sent, _)) = suspicion.check.as_ref().and_then(|check| check.sent) else {
             return;
         };
-        let due = before_deadline(suspicion, cx);
-        let is_needed = due > cx.now && due > sent + cx.config.probe_timeout;
+        let due = timing.before_deadline(suspicion);
+        let is_needed = due > cx.now && due > sent.plus_nanos(timing.wait);
         set_due(node, suspicion, is_needed.then_some(due), cx);
     }
 
     /// Takes the step that is due, if any.
     pub(super) fn run_due_check(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
+        let timing = self.timing(cx);
         let Some((suspicion, member)) = self.suspicions.get_mut(&node).zip(self.table.get(node))
         else {
             return;
@@ -73,15 +103,19 @@ impl Swim {
         }
         // The refutation has not come by gossip. It may be an old one that this node missed.
         cx.send(Send::PushPull { to: member.profile });
-        let due = before_deadline(suspicion, cx).max(cx.now.plus_nanos(1));
+        let due = timing.before_deadline(suspicion).max(cx.now.plus_nanos(1));
         set_due(node, suspicion, Some(due), cx);
     }
 
     fn send_check(&mut self, node: NodeId, member: Member, is_trusted: bool, cx: &mut SwimCx<'_>) {
-        let seq_no = self.next_seq_no();
+        let (fresh, timing) = (self.next_seq_no(), self.timing(cx));
         let Some(suspicion) = self.suspicions.get_mut(&node) else { return };
         let Some(check) = &mut suspicion.check else { return };
-        let answer_by = cx.now + cx.config.probe_timeout;
+        // Repeated pings share their sequence number, so that the ack of any of them counts.
+        let seq_no = check.pings_left.and(check.sent).map_or(fresh, |it| it.1);
+        check.pings_left = check.pings_left.map(|it| it.saturating_sub(1));
+        let repeats = check.pings_left > Some(0);
+        let answer_by = cx.now.plus_nanos(timing.wait);
         (check.sent, check.is_trusted, check.is_answered) =
             (Some(Sent(cx.now, seq_no)), is_trusted, false);
         check.not_before = check.not_before.max(answer_by);
@@ -92,7 +126,12 @@ impl Swim {
             // A late confirmation, or a pause of this process, has left no time for the answer.
             move_deadline(node, suspicion, answer_by, cx);
         }
-        self.plan_last_check(node, cx);
+        if repeats {
+            let pause = timing.margin / u64::from(FOLLOWING_PINGS - 1);
+            set_due(node, suspicion, Some(cx.now.plus_nanos(pause.max(1))), cx);
+        } else {
+            self.plan_last_check(node, cx);
+        }
     }
 
     /// Takes an ack if it answers a check: the suspicion starts anew.
@@ -100,17 +139,18 @@ impl Swim {
         let is_asked = |suspicion: &Suspicion| {
             suspicion.check.as_ref().and_then(|check| check.sent).is_some_and(|it| it.1 == seq_no)
         };
+        let timing = self.timing(cx);
         let found = self.suspicions.iter_mut().find(|(_, suspicion)| is_asked(suspicion));
         let Some((node, suspicion)) = found else { return false };
-        let timeout = duration_nanos(cx.config.probe_timeout);
-        let not_before = cx.now.plus_nanos(suspicion.timeout_min().max(3 * timeout));
+        let not_before = cx.now.plus_nanos(suspicion.timeout_min().max(3 * timing.margin));
         if let Some(check) = &mut suspicion.check {
             (check.sent, check.is_answered, check.not_before) = (None, true, not_before);
+            check.pings_left = None;
         }
         if suspicion.deadline() < not_before {
             move_deadline(node, suspicion, not_before, cx);
         }
-        set_due(node, suspicion, Some(cx.now.plus_nanos(timeout)), cx);
+        set_due(node, suspicion, Some(cx.now.plus_nanos(timing.wait)), cx);
         true
     }
 
@@ -133,16 +173,21 @@ impl Swim {
         let Some((suspicion, member)) = self.suspicions.get(&node).zip(self.table.get(node)) else {
             return false;
         };
+        if suspicion.check.as_ref().is_some_and(|it| it.pings_left.is_some()) {
+            return true;
+        }
+        let timing = self.timing(cx);
         // When a cut is repaired, each side hears that its own members are dead. One lost ping must not decide that.
         if Correction::TimeToRefute.holds(cx.config.rules())
-            && cx.now.plus_nanos(lead(suspicion, cx)) < suspicion.earliest()
+            && cx.now.plus_nanos(timing.lead(suspicion)) < suspicion.earliest()
         {
             cx.note(|| Note::DeathDeferred { node, from: from.known() });
             self.hasten_suspicion(node, cx);
+            self.follow_verdict(node, cx);
             return true;
         }
         let recent = trusted_ping(suspicion, cx.now);
-        let answer_by = recent.unwrap_or(cx.now) + cx.config.probe_timeout;
+        let answer_by = recent.unwrap_or(cx.now).plus_nanos(timing.wait);
         if answer_by <= cx.now {
             return false;
         }
@@ -158,21 +203,26 @@ impl Swim {
         }
         true
     }
+
+    /// Gives a suspect that another member has declared dead only as much time as a LAN does. Otherwise a member with slower timers,
+    /// such as a remote load balancer with the WAN profile, would list a crashed host for half a minute longer than the others.
+    fn follow_verdict(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
+        let (is_on, timing) =
+            (Correction::FasterVerdicts.holds(cx.config.rules()), self.timing(cx));
+        let Some(suspicion) = self.suspicions.get_mut(&node).filter(|_| is_on) else { return };
+        let soonest = cx.now.plus_nanos(timing.lead(suspicion));
+        let Some(deadline) = suspicion.lan_deadline(soonest, cx.config) else { return };
+        suspicion.check.iter_mut().for_each(|it| it.pings_left = Some(FOLLOWING_PINGS));
+        set_due(node, suspicion, None, cx);
+        move_deadline(node, suspicion, deadline, cx);
+        set_due(node, suspicion, Some(timing.before_deadline(suspicion)), cx);
+    }
 }
 
 /// When the unanswered ping was sent, if it is recent and this node's own link seemed to work.
 fn trusted_ping(suspicion: &Suspicion, now: Instant) -> Option<Instant> {
     let Sent(sent, _) = suspicion.check.as_ref().filter(|check| check.is_trusted)?.sent?;
     (now.nanos_since(sent) <= suspicion.timeout_min()).then_some(sent)
-}
-
-/// How long before a deadline the check is sent, in nanoseconds.
-fn lead(suspicion: &Suspicion, cx: &SwimCx<'_>) -> u64 {
-    duration_nanos(cx.config.probe_timeout).saturating_mul(2).min(suspicion.timeout_min())
-}
-
-fn before_deadline(suspicion: &Suspicion, cx: &SwimCx<'_>) -> Instant {
-    Instant::from_nanos(suspicion.deadline().as_nanos().saturating_sub(lead(suspicion, cx)))
 }
 
 /// Replaces the timer of the check. It has the same kind as that of the deadline, and at the same time they are one timer.

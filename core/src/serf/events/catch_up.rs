@@ -12,6 +12,7 @@ use crate::event::UserEvent;
 use crate::layer::SwimCx;
 use crate::msg::serf::UserEventMessage;
 use crate::note::Note;
+use crate::paged::IdSet;
 use crate::pool::Pool;
 use crate::serf::Serf;
 use crate::serf::state::OldEvents;
@@ -53,6 +54,9 @@ pub(crate) struct CatchUp {
     /// The buffered events that have not run, each as its Lamport time and its position among the events of that time.
     #[serde(default)]
     pub(in crate::serf) withheld: BTreeSet<(u64, usize)>,
+    /// The members that this node has neither seen join nor met by a join of its own; see [`super::strangers`].
+    #[serde(default)]
+    pub(in crate::serf) strangers: IdSet,
 }
 
 impl Serf {
@@ -80,10 +84,15 @@ impl Serf {
 
     /// Whether a peer's events begin with one that this process has had, and with no other. Then they are no history.
     pub(crate) fn has_first_events_of(&self, state: &State<'_>) -> bool {
-        let Some(own) = self.events.slot(1) else { return false };
-        let mut first = state.events().flatten().filter(|it| it.0 == 1).peekable();
-        first.peek().is_some()
-            && first.all(|(_, name, payload)| {
+        self.has_events_at(1, state)
+    }
+
+    /// Whether a peer has events of this Lamport time, and this process has had all of them.
+    pub(super) fn has_events_at(&self, ltime: u64, state: &State<'_>) -> bool {
+        let Some(own) = self.events.slot(ltime) else { return false };
+        let mut events = state.events().flatten().filter(|it| it.0 == ltime).peekable();
+        events.peek().is_some()
+            && events.all(|(_, name, payload)| {
                 own.events.iter().any(|it| *it.0 == *name && it.1 == payload.unwrap_or_default())
             })
     }

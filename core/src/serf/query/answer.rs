@@ -84,7 +84,7 @@ impl Serf {
         }
         if self.handle_query(query, Some(message), swim, cx) {
             let message = Bytes::copy_from_slice(message);
-            self.outgoing.push(QueueKind::Query, message, swim, cx);
+            self.broadcast(QueueKind::Query, message, swim, cx);
         }
     }
 

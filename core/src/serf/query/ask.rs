@@ -146,7 +146,7 @@ impl Serf {
             own.awaited.extend(params.filter_nodes.iter().cloned());
         }
         self.handle_query(&query, None, swim, cx);
-        self.outgoing.push(QueueKind::Query, message.into(), swim, cx);
+        self.broadcast(QueueKind::Query, message.into(), swim, cx);
         Ok(id)
     }
 

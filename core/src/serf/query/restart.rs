@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{INTERNAL_PREFIX, Queries};
 use crate::config::Config;
-use crate::msg::serf::QueryMessage;
+use crate::config::rule_table::Correction;
+use crate::msg::serf::{QUERY_FLAG_RESENT, QueryMessage};
 use crate::time::{Instant, duration_nanos};
 
 /// Gossip intervals after the start in which a node takes no query unless it has joined. A seed that joins nobody waits that long.
@@ -48,6 +49,9 @@ impl Queries {
             Some(_) => return false,
         };
         let window = duration_nanos(config.gossip_interval) * intervals;
-        now.nanos_since(at) < window && !query.name.starts_with(INTERNAL_PREFIX)
+        // A resent query can arrive after either window, and its sender may not have heard of the restart.
+        let is_resent =
+            query.flags & QUERY_FLAG_RESENT != 0 && Correction::ResentQueries.holds(config.rules());
+        (is_resent || now.nanos_since(at) < window) && !query.name.starts_with(INTERNAL_PREFIX)
     }
 }

@@ -30,8 +30,9 @@ Exits with 1 if Uwasa's rules are significantly worse in a way that --accept doe
 
 const PAIRS_HELP: &str = "\
 Each scenario has a few hosts on a network without loss, and the operations of start scripts:
-events before, beside and after a join, joins with replay, reboots, cuts, and a seed's name that
-moves. It runs under both rules. These are differences:
+events before, beside and after a join, joins with replay, reboots, cuts, a seed's name that
+moves, and new hosts that boot together and join lists in any order. It runs under both rules.
+These are differences:
   missed   a host runs an event only under Serf's rules
   foreign  it runs one only under Uwasa's, although it was no member when that was sent
   merged   two clusters that were never one merge only under Uwasa's rules

@@ -100,7 +100,7 @@ pub(super) fn kind_of(seed: u64) -> usize {
 }
 
 /// Small and large clusters are judged apart, so that a gain in one cannot hide a loss in the other.
-const OF_LAN: [Situation; 39] = [
+const OF_LAN: [Situation; 43] = [
     situation("loss", SMALL, loss),
     situation("loss", LARGE, loss),
     situation("receiver-blackout", SMALL, |it| blackout(it, "host2")),
@@ -140,6 +140,10 @@ const OF_LAN: [Situation; 39] = [
     mistake("new-seed", "old-events", |it| switched_seed(it, 0)),
     mistake("switched-seed", "wrong-merges", |it| switched_seed(it, 2)),
     mistake("overtaken-event", "late-events", overtaken_event),
+    situation("delay", SMALL, delay),
+    situation("delay", (10, 30), delay),
+    situation("slow-line", SMALL, slow_line),
+    situation("slow-line", (10, 30), slow_line),
 ];
 
 /// `count` events and as many queries of `host1`, one of each per `every`.
@@ -217,6 +221,23 @@ fn wan_latency(draft: &mut Draft) {
     let lasts = draft.number(1_000, 6_000);
     draft.fault(25_000, Some(lasts), "pause = \"host2\"");
     draft.fault(50_000, None, "crash = \"host3\"");
+    draft.duration = 100_000;
+}
+
+/// A congested network delays every packet for a minute, and loses none.
+fn delay(draft: &mut Draft) {
+    let latency = draft.number(500, 1_500);
+    draft.fault(5_000, Some(60_000), &format!("degrade = {{ latency = \"{latency}ms\" }}"));
+    draft.duration = 100_000;
+}
+
+/// Each host can send 2 kB/s. A burst of events fills those lines, so that probes and refutations wait behind it.
+fn slow_line(draft: &mut Draft) {
+    draft.network.push_str(", bandwidth = \"2kB/s\"");
+    draft.keys.push_str("config.compression = false\n");
+    let (count, padding) = (draft.number(5, 40), draft.number(50, 300));
+    let payload = "x".repeat(usize::try_from(padding).unwrap_or_default());
+    draft.work(5_000, &format!("event = \"{LOAD}\"\npayload = \"{{n}}{payload}\"\nfrom = \"host1\"\nevery = \"500ms\"\ncount = {count}"));
     draft.duration = 100_000;
 }
 

@@ -1,12 +1,14 @@
 //! Which earlier events and queries a process takes: docs/protocol.md, "Newcomers" and "Missed events".
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::config::Config;
 use uwasa_core::event::UserEvent;
 use uwasa_core::internal::Correction;
-use uwasa_core::msg::serf::UserEventMessage;
+use uwasa_core::msg::serf::{QUERY_FLAG_RESENT, QueryMessage, UserEventMessage};
+use uwasa_core::pool::NodeId;
 use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::MemberStatus::Left;
 use uwasa_core::wire::serf::State;
@@ -29,6 +31,8 @@ pub(super) struct Arrival {
     /// The push/pulls that may still fill its gaps.
     merges_left: u8,
     pub(super) withheld: Vec<UserEvent>,
+    /// The members that it has neither seen join nor met by a join of its own.
+    pub(super) strangers: BTreeSet<NodeId>,
     /// It has answered the ping of a check of seeds.
     pub(super) is_sought: bool,
     knows_queries: bool,
@@ -110,6 +114,7 @@ impl Arrival {
             history_below: 0,
             merges_left: 0,
             withheld: Vec::new(),
+            strangers: BTreeSet::new(),
             is_sought: false,
             before_leave: Some(saved.newest_event).filter(|it| is_foreign && *it > saved.clocks[1]),
             knows_queries: config.snapshot && saved.has_members(),
@@ -120,12 +125,15 @@ impl Arrival {
 }
 
 impl Process {
-    pub(super) fn is_old_query(&self, ltime: u64, step: &Step<'_>) -> bool {
+    pub(super) fn is_old_query(&self, query: &QueryMessage<'_>, step: &Step<'_>) -> bool {
         let intervals =
-            self.arrival.first_query.map_or(8, |first| if ltime < first { 32 } else { 0 });
+            self.arrival.first_query.map_or(8, |first| if query.ltime < first { 32 } else { 0 });
+        let is_resent =
+            query.flags & QUERY_FLAG_RESENT != 0 && Correction::ResentQueries.holds(&step.rules);
+        let window = intervals * duration_nanos(step.config.gossip_interval);
         step.rules.skip_old_queries
             && !self.arrival.knows_queries
-            && step.now - self.started_at < intervals * duration_nanos(step.config.gossip_interval)
+            && (step.now - self.started_at < window || is_resent && intervals > 0)
     }
 
     /// To be called before the merge of a state.
@@ -150,7 +158,7 @@ impl Process {
             skips_if(is_asked && concerns_join)
         } else if self.arrival.is_new()
             || self.arrival.before_leave.is_some_and(|it| it < state.clocks.event)
-                && !(is_corrected && self.events.has_first_of(state))
+                && !(is_corrected && self.events.has_all_at(1, state))
         {
             let is_unasked = !self.commands.has_join(false) && !self.driver.replays;
             let has_history = names().count() > 1 || self.arrival.is_sought;

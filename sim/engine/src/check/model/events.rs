@@ -71,14 +71,19 @@ impl Events {
         }
     }
 
-    /// Whether a state has events of the first Lamport time, and this process has had all of them.
-    pub(super) fn has_first_of(&self, state: &serf::State<'_>) -> bool {
-        let mut first = state.events().flatten().filter(|it| it.0 == 1).peekable();
-        first.peek().is_some()
-            && first.all(|(_, name, payload)| {
+    /// Whether a state has events of this Lamport time, and this process has had all of them.
+    pub(super) fn has_all_at(&self, ltime: u64, state: &serf::State<'_>) -> bool {
+        let mut events = state.events().flatten().filter(|it| it.0 == ltime).peekable();
+        events.peek().is_some()
+            && events.all(|(_, name, payload)| {
                 let payload = Bytes::copy_from_slice(payload.unwrap_or_default());
-                self.seen.contains(&(1, name.into(), payload))
+                self.seen.contains(&(ltime, name.into(), payload))
             })
+    }
+
+    /// An own event that is sent again holds back no further ones.
+    pub(super) fn end_pacing_of(&mut self, message: &Bytes) {
+        self.sent.iter_mut().filter(|it| *it == message).for_each(Bytes::clear);
     }
 
     pub(super) fn is_waiting(&self, op: u64) -> bool {

@@ -76,6 +76,10 @@ impl Queues {
         );
     }
 
+    pub(super) fn remove(&mut self, message: &Bytes) {
+        self.entries.remove(message);
+    }
+
     pub(super) fn fact_about(&self, subject: NodeId) -> Option<Bytes> {
         self.entries
             .iter()
@@ -352,8 +356,15 @@ pub(super) fn room(step: &Step<'_>) -> usize {
 impl Process {
     /// Queues a message of Serf, if it `is_news`.
     pub(super) fn pass_on(&mut self, is_news: bool, message: &Bytes, step: &Step<'_>) {
-        if !is_news || message.len() + OVERHEAD > room(step) {
-            return;
+        if is_news && self.enqueue(message, step).is_some_and(|queue| queue >= 2) {
+            self.recent.keep(message, step);
+        }
+    }
+
+    /// Returns the position of the message's queue, unless it fits no packet.
+    pub(super) fn enqueue(&mut self, message: &Bytes, step: &Step<'_>) -> Option<usize> {
+        if message.len() + OVERHEAD > room(step) {
+            return None;
         }
         let queue = match SerfMessageType::from_byte(message[1]) {
             Some(SerfMessageType::Query) => 2,
@@ -368,6 +379,7 @@ impl Process {
             is_new: true,
             ..Entry::default()
         });
+        Some(queue)
     }
 
     /// A member has joined. The ack of a ping in the same datagram may still have carried a query, and so made it a late one.

@@ -112,6 +112,9 @@ impl Process {
         for (id, change) in std::mem::take(&mut self.members.changes) {
             let is_back = matches!(change, Change::Joined) && self.absent_at(id).is_some();
             self.streams.returns += usize::from(is_back);
+            if matches!(change, Change::Joined) {
+                self.recent.joined_at = Some(step.now);
+            }
             let row = self.table.row(id);
             let (status, ltime, kind) = match (change, row.status) {
                 (Change::Contested(rival), _) => {
@@ -122,6 +125,8 @@ impl Process {
                     self.healing.forget(id);
                     let (ltime, is_leave) =
                         self.members.buffered(step.name(id))?.unwrap_or_default();
+                    self.arrival.strangers.remove(&id);
+                    self.arrival.strangers.extend((ltime == 0).then_some(id));
                     (if is_leave { Leaving } else { Alive }, ltime, MemberEventKind::Join)
                 }
                 (Change::Joined, Some(_)) => {

@@ -25,6 +25,7 @@ struct Probe {
     target: Profile,
     incarnation: u32,
     seq_no: u32,
+    started_at: Nanos,
     /// `None`: the relays have been asked.
     widens_at: Option<Nanos>,
     asked_at: Nanos,
@@ -181,6 +182,7 @@ impl Process {
             target: row.profile.clone(),
             incarnation: row.incarnation,
             seq_no,
+            started_at: now,
             widens_at: Some(now + duration_nanos(config.probe_timeout) * period),
             asked_at: now,
             ends_at: now + interval * scale,
@@ -283,6 +285,7 @@ impl Process {
         self.probes.free_at = self.probes.free_at.max(step.now);
         // After a pause, timers fire in the order in which they were due.
         self.advance_search(probe.ends_at, step)?;
+        self.late_acks.expect(probe.seq_no, probe.started_at);
         if probe.has_tcp_ack {
             self.reach.on_good_probe(true, step.now);
         } else {
@@ -405,6 +408,7 @@ impl Process {
             } else {
                 self.queues.note_loss(step);
             }
+            self.late_acks.measure(probe.started_at, step);
             self.mass_failure.unanswered = 0;
             self.reach.on_good_probe(probe.widens_at.is_none(), step.now);
             self.probes.change_health(-1, step.config);
@@ -423,7 +427,8 @@ impl Process {
                 "does not forward an ack to {requester}"
             );
         } else {
-            self.reach.on_ack(seq_no);
+            self.recent.is_due |= self.reach.on_ack(seq_no);
+            self.late_acks.on_ack(seq_no, step);
             self.on_suspect_ack(seq_no, step);
         }
         Ok(())

@@ -21,6 +21,7 @@ use super::events::Events;
 use super::gossip::Queues;
 use super::healing::Healing;
 use super::keys::Keys;
+use super::late_acks::LateAcks;
 use super::mass_failure::MassFailure;
 use super::members::Members;
 use super::nonces::Nonces;
@@ -29,6 +30,7 @@ use super::probe::Probes;
 use super::queries::{INTERNAL, Queries};
 use super::reach::Reach;
 use super::requests::Requests;
+use super::resend::Recent;
 use super::retries::Retries;
 use super::snapshot::{Journal, Restart, Saved};
 use super::step::{Call, Cause, Effect, Step};
@@ -55,7 +57,9 @@ pub(super) struct Process {
     nonces: Nonces,
     pub(super) table: Table,
     pub(super) probes: Probes,
+    pub(super) late_acks: LateAcks,
     pub(super) reach: Reach,
+    pub(super) recent: Recent,
     pub(super) coordinates: Coordinates,
     pub(super) members: Members,
     pub(super) queues: Queues,
@@ -127,7 +131,9 @@ impl Process {
             nonces: Nonces::default(),
             table: Table::of(node, world.pool, now),
             probes: Probes::default(),
+            late_acks: LateAcks::default(),
             reach: Reach::default(),
+            recent: Recent::default(),
             coordinates: Coordinates::default(),
             members: Members::new(if is_warm { node.info().member_time } else { next[0] }),
             queues: Queues::default(),
@@ -180,6 +186,7 @@ impl Process {
         self.on_input(cause, step)?;
         ensure!(step.outputs.acked.is_empty(), "reports an ack that it has not received");
         self.report_changes(step)?;
+        self.resend_if_due(step);
         for index in 0..step.outputs.effects.len() {
             self.follow(index, step)?;
             self.report_changes(step)?;
@@ -322,6 +329,10 @@ impl Process {
                 .map_or(Ok(()), |id| self.on_dead(id, it.incarnation, it.from, true, step)),
             Message::Join(it) => self.on_join_intent(it.node, it.ltime, step).map(|is_new| {
                 self.pass_on(is_new, bytes, step);
+                self.introduce(it.node, step);
+                if is_new {
+                    self.recent.joined_at = Some(step.now);
+                }
                 if is_new && step.rules.skip_old_queries {
                     self.drop_late_queries(step);
                 }
@@ -331,7 +342,7 @@ impl Process {
             }
             Message::Event(it) => self.on_event_message(&it, bytes, step),
             Message::Query(it)
-                if self.is_old_query(it.ltime, step) && !it.name.starts_with(INTERNAL) =>
+                if self.is_old_query(&it, step) && !it.name.starts_with(INTERNAL) =>
             {
                 Ok(())
             }

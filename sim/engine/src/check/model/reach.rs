@@ -75,14 +75,17 @@ impl Reach {
         });
     }
 
-    pub(super) fn on_ack(&mut self, seq_no: u32) {
-        let Some(search) = &mut self.search else { return };
-        let Some(&(_, id)) = search.pings.iter().find(|it| it.0 == seq_no) else { return };
+    /// Returns whether it is the first answer of a search.
+    pub(super) fn on_ack(&mut self, seq_no: u32) -> bool {
+        let Some(search) = &mut self.search else { return false };
+        let Some(&(_, id)) = search.pings.iter().find(|it| it.0 == seq_no) else { return false };
+        let is_first = search.answered.is_empty();
         for members in [&mut search.answered, &mut self.reachable] {
             if !members.contains(&id) {
                 members.push(id);
             }
         }
+        is_first
     }
 
     pub(super) fn duties(&self, duty: &mut Duty) {

@@ -505,10 +505,10 @@ impl Process {
                 }
             }
         }
+        let serf =
+            serf.zip(old).map(|(it, old)| (self.beware_of_strangers(old, &it, is_join, step), it));
         self.report_changes(step)?;
-        serf.zip(old)
-            .map_or(Ok(()), |(it, old)| self.merge_serf(&it, is_join, old, step))
-            .map(|()| true)
+        serf.map_or(Ok(()), |(old, it)| self.merge_serf(&it, is_join, old, step)).map(|()| true)
     }
 
     fn merge_serf(
@@ -518,6 +518,7 @@ impl Process {
         old: OldEvents,
         step: &mut Step<'_>,
     ) -> Verdict {
+        self.note_join(state, is_join, step);
         let clocks = [&mut self.members.clock, &mut self.events.clock, &mut self.queries.clock];
         for (clock, next) in
             clocks.into_iter().zip([state.clocks.member, state.clocks.event, state.clocks.query])

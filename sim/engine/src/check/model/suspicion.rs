@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use uwasa_core::internal::Correction;
 use uwasa_core::pool::NodeId;
-use uwasa_core::time::{MILLISECOND, duration_nanos};
+use uwasa_core::time::{MILLISECOND, SECOND, duration_nanos};
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_scenario::Nanos;
 
@@ -12,6 +12,9 @@ use super::process::{Duty, Process};
 use super::step::Step;
 use super::wire::Message;
 use super::{Stop, Verdict};
+
+/// The pings of a node that follows a verdict before its own shortest timeout.
+const FOLLOWING_PINGS: u64 = 5;
 
 struct Ping {
     at: Nanos,
@@ -23,6 +26,8 @@ struct Ping {
 pub(super) struct Suspicion {
     began_at: Nanos,
     shortest: Nanos,
+    /// The shortest timeout under the LAN profile.
+    shortest_in_lan: Nanos,
     /// The first accuser, and those that have confirmed.
     accusers: Vec<Box<str>>,
     /// The confirmations that bring the shortest timeout.
@@ -32,15 +37,20 @@ pub(super) struct Suspicion {
     not_before: Nanos,
     /// The last ping, while it is unanswered.
     ping: Option<Ping>,
-    first_ping_at: Option<Nanos>,
+    /// When the first ping is due, or the next one of a node that follows a verdict.
+    ping_at: Option<Nanos>,
+    /// Set while the node follows a verdict: the pings that it still owes.
+    pings_left: Option<u64>,
+    /// The longest wait for an ack that the node has reckoned with.
+    wait_max: Nanos,
     /// When the refutation of a suspect that has answered is fetched.
     fetch_at: Option<Nanos>,
 }
 
 impl Suspicion {
-    /// How long before a deadline the suspect is pinged.
-    fn lead(&self, step: &Step<'_>) -> Nanos {
-        (2 * duration_nanos(step.config.probe_timeout)).min(self.shortest)
+    /// How long before a deadline the suspect is pinged, if its ack may take `wait`.
+    fn lead(&self, wait: Nanos, step: &Step<'_>) -> Nanos {
+        (wait + duration_nanos(step.config.probe_timeout)).min(self.shortest)
     }
 
     /// When the unanswered ping was sent, if it is recent and counts.
@@ -53,7 +63,7 @@ impl Suspicion {
 
     pub(super) fn duties(&self, duty: &mut Duty) {
         duty.add(self.deadline, "declare a suspect dead");
-        self.first_ping_at.iter().for_each(|at| duty.add(*at, "ping a suspect"));
+        self.ping_at.iter().for_each(|at| duty.add(*at, "ping a suspect"));
         self.fetch_at.iter().for_each(|at| duty.add(*at, "fetch a refutation"));
     }
 }
@@ -74,7 +84,7 @@ impl Process {
         from: &str,
         step: &mut Step<'_>,
     ) -> Verdict {
-        let (config, members) = (step.config, self.table.len());
+        let (config, members, wait) = (step.config, self.table.len(), self.late_acks.wait(step));
         let thousandths = floor(libm::log10(members as f64).max(1.0) * 1_000.0);
         let shortest =
             u64::from(config.suspicion_mult) * thousandths * duration_nanos(config.probe_interval)
@@ -88,16 +98,19 @@ impl Process {
         let mut suspicion = Suspicion {
             began_at: step.now,
             shortest,
+            shortest_in_lan: 4 * SECOND * thousandths / 1_000,
             accusers: vec![from.into()],
             wanted,
             deadline: step.now + shortest * factor,
             not_before: 0,
             ping: None,
-            first_ping_at: None,
+            ping_at: None,
+            pings_left: None,
+            wait_max: wait,
             fetch_at: None,
         };
-        suspicion.first_ping_at =
-            step.rules.verify_deaths.then(|| step.now + shortest - suspicion.lead(step));
+        suspicion.ping_at =
+            step.rules.verify_deaths.then(|| step.now + shortest - suspicion.lead(wait, step));
         let row = self.table.row(id);
         row.suspicion = Some(Box::new(suspicion));
         if row.has_new_address(step.now) { self.hasten_suspicion(id, step) } else { Ok(()) }
@@ -132,10 +145,12 @@ impl Process {
     }
 
     fn shorten_suspicion(&mut self, id: NodeId, timeout: Nanos, step: &mut Step<'_>) -> Verdict {
+        let wait = self.late_acks.wait(step);
         let Some(it) = self.suspicion(id) else { return Ok(()) };
+        it.wait_max = it.wait_max.max(wait);
         it.deadline = (it.began_at + timeout.max(it.shortest)).max(it.not_before).min(it.deadline);
         let is_stale = it.ping.is_some() && it.recent_ping(step.now).is_none();
-        if is_stale && it.deadline <= step.now + it.lead(step) {
+        if is_stale && it.deadline <= step.now + it.lead(wait, step) {
             self.verify(id, true, step)
         } else {
             Ok(())
@@ -144,14 +159,20 @@ impl Process {
 
     /// A `dead` message has come. Returns whether it must wait for a ping.
     pub(super) fn defers_death(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict<bool> {
+        if self.suspicion(id).is_some_and(|it| it.pings_left.is_some()) {
+            return Ok(true);
+        }
+        let wait = self.late_acks.wait(step);
         let is_young = |it: &mut Suspicion| {
-            step.now + it.lead(step) < (it.began_at + it.shortest).max(it.not_before)
+            step.now + it.lead(wait, step) < (it.began_at + it.shortest).max(it.not_before)
         };
         if Correction::TimeToRefute.holds(&step.rules) && self.suspicion(id).is_some_and(is_young) {
-            return self.hasten_suspicion(id, step).map(|()| true);
+            self.hasten_suspicion(id, step)?;
+            self.follow_verdict(id, wait, step);
+            return Ok(true);
         }
         let recent = self.suspicion(id).and_then(|it| it.recent_ping(step.now));
-        let answer_by = recent.unwrap_or(step.now) + duration_nanos(step.config.probe_timeout);
+        let answer_by = recent.unwrap_or(step.now) + wait;
         if recent.is_none() {
             self.verify(id, true, step)?;
         }
@@ -159,15 +180,32 @@ impl Process {
         Ok(answer_by > step.now)
     }
 
+    /// A node with slower timers than a LAN's leaves the subject of a `dead` message only the time of a LAN.
+    fn follow_verdict(&mut self, id: NodeId, wait: Nanos, step: &Step<'_>) {
+        let Some(it) = self.suspicion(id) else { return };
+        let lead = it.lead(wait, step);
+        let deadline = (it.began_at + it.shortest_in_lan).max(step.now + lead).max(it.not_before);
+        if Correction::FasterVerdicts.holds(&step.rules)
+            && deadline < it.deadline.min(it.began_at + it.shortest)
+        {
+            (it.deadline, it.ping_at) = (deadline, Some(deadline - lead));
+            it.pings_left = Some(FOLLOWING_PINGS);
+        }
+    }
+
     /// The node pings a suspect.
     fn verify(&mut self, id: NodeId, is_trusted: bool, step: &mut Step<'_>) -> Verdict {
         let seq_no = self.take_ping(id, None, true, step)?;
+        let wait = self.late_acks.wait(step);
         if let Some(it) = self.suspicion(id) {
-            let answer_by = step.now + duration_nanos(step.config.probe_timeout);
+            let answer_by = step.now + wait;
+            let pause = duration_nanos(step.config.probe_timeout) / (FOLLOWING_PINGS - 1);
+            it.pings_left = it.pings_left.map(|it| it.saturating_sub(1));
+            it.ping_at = (it.pings_left > Some(0)).then_some(step.now + pause.max(1));
+            it.wait_max = it.wait_max.max(wait);
             (it.not_before, it.deadline) =
                 (it.not_before.max(answer_by), it.deadline.max(answer_by));
-            (it.ping, it.first_ping_at, it.fetch_at) =
-                (Some(Ping { at: step.now, seq_no, is_trusted }), None, None);
+            (it.ping, it.fetch_at) = (Some(Ping { at: step.now, seq_no, is_trusted }), None);
         }
         Ok(())
     }
@@ -191,12 +229,14 @@ impl Process {
     }
 
     pub(super) fn on_suspect_ack(&mut self, seq_no: u32, step: &Step<'_>) {
-        let timeout = duration_nanos(step.config.probe_timeout);
+        let (timeout, wait) =
+            (duration_nanos(step.config.probe_timeout), self.late_acks.wait(step));
         for it in self.table.iter_mut().filter_map(|it| it.suspicion.as_mut()) {
             if it.ping.take_if(|it| it.seq_no == seq_no).is_some() {
                 it.not_before = step.now + it.shortest.max(3 * timeout);
                 (it.deadline, it.fetch_at) =
-                    (it.deadline.max(it.not_before), Some(step.now + timeout));
+                    (it.deadline.max(it.not_before), Some(step.now + wait));
+                (it.ping_at, it.pings_left) = (None, None);
             }
         }
     }
@@ -218,7 +258,11 @@ impl Process {
             "declares {name} dead {} early",
             nanos_text(it.deadline - step.now)
         );
-        let age_max = it.shortest + it.lead(step) + duration_nanos(step.config.probe_timeout);
+        ensure!(
+            it.pings_left.is_none_or(|it| it == 0),
+            "follows the verdict about {name} after too few pings"
+        );
+        let age_max = it.shortest + it.lead(it.wait_max, step) + it.wait_max;
         ensure!(
             !step.rules.verify_deaths
                 || step.rules.legacy_rules

@@ -19,6 +19,8 @@ use story::Story;
 
 /// A difference must show against so many runs under Serf's rules. Otherwise Serf's own outcome depends on chance.
 const SERF_RUNS: u64 = 3;
+/// A run in which a race has decided what a host runs is repeated with another seed, up to this many times in all.
+const ATTEMPTS_MAX: u64 = 8;
 /// Only the first differences are shrunk, since each takes dozens of runs.
 const SHRUNK_MAX: usize = 5;
 
@@ -88,17 +90,28 @@ fn compare(
     let (text, serf_sets) = (story.text(), [sets, &["config.rules=serf".to_owned()]].concat());
     let (spec, serf) = (parsed(&text, sets)?, parsed(&text, &serf_sets)?);
     let own = record(&spec, seed);
-    let against = |run| differences(spec.root(), &record(&serf, seed + run), &own);
+    let against = |turn| differences(spec.root(), &record(&serf, seed + turn), &own);
     let mut found = against(0);
-    for run in 1..SERF_RUNS {
+    for turn in 1..SERF_RUNS {
         if !found.is_empty() {
-            found = &found & &against(run);
+            found = &found & &against(turn);
         }
     }
     Ok(found.pop_first())
 }
 
+/// The first run without a race, or else the last one.
 fn record(spec: &Spec, seed: u64) -> Record {
+    let mut record = run(spec, seed);
+    for attempt in 1..ATTEMPTS_MAX {
+        if record.has_race {
+            record = run(spec, seed + attempt * SERF_RUNS);
+        }
+    }
+    record
+}
+
+fn run(spec: &Spec, seed: u64) -> Record {
     let mut record = Record::default();
     let observer: Box<dyn Observer> = Box::new(&mut record);
     let mut simulation = Simulation::observed(spec, seed, &Options::unchecked(), Some(observer));

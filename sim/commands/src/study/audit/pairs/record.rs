@@ -6,13 +6,17 @@ use bytes::Bytes;
 use uwasa_core::command::Command;
 use uwasa_core::event::Event;
 use uwasa_core::pool::NodeId;
-use uwasa_core::trace::{MemberStatus, Trace};
+use uwasa_core::time::MILLISECOND;
+use uwasa_core::trace::{EventPath, MemberStatus, Trace};
 use uwasa_sim_base::{Nanos, NodeIndex};
 use uwasa_sim_engine::fact::{Arrived, Fact, Moment, WorldView};
 use uwasa_sim_engine::observer::Observer;
 
 /// A host, and the number of the process with which it began as a new member: its first, or one after a leave or without a snapshot.
 pub(super) type MemberId = (NodeIndex, u32);
+
+/// A periodic push/pull that brings events at most so long before the end of a host's join has raced with that join.
+const RACE: Nanos = 200 * MILLISECOND;
 
 /// When a member first ran an event.
 #[derive(Clone, Copy, Debug)]
@@ -92,6 +96,11 @@ pub(super) struct Record {
     pub(super) views: BTreeSet<(NodeIndex, NodeIndex)>,
     /// The events that no process has any more, and since when.
     pub(super) forgotten: BTreeMap<Bytes, Nanos>,
+    /// A periodic push/pull has brought a host events just before its join could skip them. Under both rules, that is chance.
+    pub(super) has_race: bool,
+    /// When a push/pull last brought each host an event, and when a periodic one did.
+    brought_at: BTreeMap<NodeIndex, Nanos>,
+    brought_periodically_at: BTreeMap<NodeIndex, Nanos>,
     holders: BTreeSet<(NodeIndex, Bytes)>,
     clusters: Sets<MemberId>,
     current: BTreeMap<NodeIndex, MemberId>,
@@ -176,7 +185,13 @@ impl Observer for &mut Record {
                 self.has_left.insert(node);
             }
             Fact::Input(Arrived::Stream { peer }) => self.peer = peer,
-            Fact::Trace(&Trace::PushPullEnded { merged: true, initiator, .. }) => {
+            Fact::Trace(Trace::EventAccepted { path: EventPath::PushPull, .. }) => {
+                self.brought_at.insert(node, at);
+            }
+            Fact::Trace(&Trace::PushPullEnded { merged: true, initiator, join }) => {
+                if !join && self.brought_at.get(&node) == Some(&at) {
+                    self.brought_periodically_at.insert(node, at);
+                }
                 if let Some(peer) = self.peer.filter(|it| *it != node) {
                     self.on_exchange(node, peer, initiator);
                 }
@@ -191,6 +206,8 @@ impl Observer for &mut Record {
             Fact::Asked { op, command: Command::Join { .. } } => _ = self.joins.insert((node, op)),
             Fact::Done { op, .. } if self.joins.contains(&(node, op)) => {
                 self.joins.remove(&(node, op));
+                let brought_at = self.brought_periodically_at.get(&node);
+                self.has_race |= brought_at.is_some_and(|it| at - it <= RACE);
                 let state = world.nodes[node as usize].as_ref();
                 let cluster = self.cluster_of(self.current[&node]);
                 let it = self.member(node);

@@ -10,6 +10,10 @@ const SETTLE: u64 = 14_000;
 /// An absence that the others do not notice, and one that they do.
 const ABSENCES: [u64; 2] = [1_500, 14_000];
 const HOSTS_MAX: usize = 7;
+/// A group of new hosts comes on top of those.
+const GROUP_MAX: usize = 3;
+/// The milliseconds between the joins of a group's hosts. They either overlap, or one has ended when the next begins.
+const JOIN_GAPS: [u64; 2] = [2, 40];
 /// Short intervals let both rules finish whatever a step has begun. The coalescing periods are the agent's.
 const CONFIG: &str = "preset = \"local\", push_pull_interval = \"500ms\", reconnect_interval = \"1s\", snapshot = true, \
                       user_coalesce_period = \"3s\", user_quiescent_period = \"1s\", event_buffer = 64, compression = false, \
@@ -18,8 +22,8 @@ const CONFIG: &str = "preset = \"local\", push_pull_interval = \"500ms\", reconn
 /// One thing that an operator does. Times are milliseconds after its beginning.
 #[derive(Clone, Default, Debug)]
 struct Step {
-    /// The host that boots for the first time, with the keys of its `[[node]]` block.
-    arrival: Option<(usize, String)>,
+    /// The hosts that boot for the first time, each with the keys of its `[[node]]` block.
+    arrivals: Vec<(usize, String)>,
     /// The hosts that must have arrived before.
     needs: Vec<usize>,
     /// The name of the seeds is pointed at the arriving host.
@@ -88,7 +92,41 @@ impl Author {
         }
         self.seeds.extend(is_new_seed.then_some(host));
         (self.hosts, self.step.moves_name) = (host, is_new_seed);
-        self.step.arrival = Some((host, keys));
+        self.step.arrivals.push((host, keys));
+    }
+
+    fn shuffled(&mut self, mut hosts: Vec<usize>) -> Vec<usize> {
+        for last in (1..hosts.len()).rev() {
+            hosts.swap(last, self.rng.index(last + 1));
+        }
+        hosts
+    }
+
+    fn join_all(&mut self, at: u64, host: usize, list: &[usize]) {
+        let list = Vec::from_iter(list.iter().map(|it| format!("host{it}")));
+        self.step.blocks.push((at, "work", format!("join = \"host{host}\"\nto = {list:?}")));
+    }
+
+    /// New hosts boot together, and may meet each other first. Each then joins a list of new and old hosts, in any order.
+    fn arrive_together(&mut self) {
+        let old = BTreeSet::from([self.host(None), self.host(None)]);
+        let group = Vec::from_iter((self.hosts + 1..).take(1 + self.rng.index(GROUP_MAX)));
+        self.step.arrivals.extend(group.iter().map(|it| (*it, "join = false".to_owned())));
+        self.hosts += group.len();
+        if group.len() > 1 && self.percent(50) {
+            let met = self.shuffled(group.clone());
+            for (turn, pair) in (0..).zip(met.windows(2)) {
+                self.join_all(1_000 + 500 * turn, pair[0], &pair[1..]);
+            }
+        }
+        let gap = JOIN_GAPS[self.rng.index(JOIN_GAPS.len())];
+        for (turn, host) in (0..).zip(self.shuffled(group.clone())) {
+            let mut list = group.clone();
+            list.retain(|_| self.percent(70));
+            list.extend(&old);
+            let list = self.shuffled(list);
+            self.join_all(4_000 + gap * turn, host, &list);
+        }
     }
 
     /// Returns whether a seed has left. Only Uwasa's rules may bring it back, and later steps would then mean other things under each.
@@ -164,7 +202,16 @@ impl Story {
             }
             steps.push(std::mem::take(&mut it.step));
         }
-        Self { seed, rejoins: it.percent(30), steps }
+        let rejoins = it.percent(30);
+        if !is_over && it.percent(60) {
+            it.arrive_together();
+            steps.push(std::mem::take(&mut it.step));
+            // The new hosts must run what is sent from now on.
+            let from = it.host(None);
+            it.event(0, from);
+            steps.push(it.step);
+        }
+        Self { seed, rejoins, steps }
     }
 
     /// The stories that lack one step, or one event or join of a step.
@@ -194,7 +241,7 @@ impl Story {
             if !step.needs.iter().all(|it| hosts.contains(it)) {
                 continue;
             }
-            if let Some((host, keys)) = &step.arrival {
+            for (host, keys) in &step.arrivals {
                 hosts.insert(*host);
                 _ = write!(nodes, "\n[[node]]\nname = \"host{host}\"\nat = \"{now}ms\"\n{keys}\n");
                 if step.moves_name {

@@ -1,0 +1,63 @@
+//! Tells a new host's join of a cluster from a member's join of its own, after another new host has connected the two.
+//!
+//! docs/protocol.md, "Missed events". New hosts `a` and `b` meet, and `a` joins the cluster. From then on, `b` and the old hosts list
+//! each other, although `b` has never skipped their history. But `b` has not seen the old hosts join, so they are *strangers* to it.
+
+use crate::config::rule_table::Correction;
+use crate::layer::SwimCx;
+use crate::pool::{NodeId, Pool};
+use crate::serf::Serf;
+use crate::swim::Swim;
+use crate::wire::serf::State;
+
+impl Serf {
+    /// A member gets its first record. `ltime` is the time of an intent about it that has arrived earlier, or 0.
+    pub(in crate::serf) fn note_new_member(&mut self, id: NodeId, ltime: u64, cx: &SwimCx<'_>) {
+        if ltime == 0 && Correction::Strangers.holds(cx.config.rules()) {
+            self.catch_up.strangers.insert(id);
+        } else {
+            self.catch_up.strangers.remove(id);
+        }
+    }
+
+    /// The member of this name is no stranger any more.
+    pub(in crate::serf) fn introduce(&mut self, name: &str, pool: &Pool) {
+        if self.catch_up.strangers.len() > 0
+            && let Some(id) = pool.find(name)
+        {
+            self.catch_up.strangers.remove(id);
+        }
+    }
+
+    /// This node has joined a peer, whose event clock covers the members that it has seen join.
+    ///
+    /// The first host of a cluster joins nobody, so one member may lack an intent. If more do, the peer may have only heard of them
+    /// by gossip, and they stay strangers.
+    pub(crate) fn introduce_members(&mut self, state: &State<'_>, swim: &Swim, pool: &Pool) {
+        let me = pool.name(swim.me());
+        let others = || state.status_ltimes().flatten().filter(|it| it.0 != me);
+        let has_one_founder = others().filter(|it| it.1 == 0).count() == 1;
+        for (name, _) in others().filter(|it| it.1 > 0 || has_one_founder) {
+            self.introduce(name, pool);
+        }
+    }
+
+    /// Whether a peer's events may be history for this node, because the peer lists a stranger, and its events do not begin with
+    /// ones that this node has had. To be called while only SWIM knows the new members of `state`.
+    pub(crate) fn may_offer_history(&self, state: &State<'_>, swim: &Swim, pool: &Pool) -> bool {
+        let is_stranger = |id| match swim.record(id) {
+            Some(_) => id != swim.me() && self.catch_up.strangers.contains(id),
+            None => swim.member(id).is_some(),
+        };
+        state.status_ltimes().flatten().filter_map(|it| pool.find(it.0)).any(is_stranger)
+            && !self.has_oldest_events_of(state)
+    }
+
+    /// Whether this node has all of the peer's events at the first Lamport time that it would still accept.
+    fn has_oldest_events_of(&self, state: &State<'_>) -> bool {
+        let events = &self.events;
+        let floor = events.ltime_min.max(events.time().saturating_sub(events.slots.into()));
+        let ltimes = state.events().flatten().map(|it| it.0);
+        ltimes.filter(|it| *it >= floor).min().is_some_and(|it| self.has_events_at(it, state))
+    }
+}

@@ -1,0 +1,120 @@
+//! Sends recent user events and queries again once a node that is cut off has found a member of its own side.
+//!
+//! docs/protocol.md, "Cut off". A node notices a cut only when a probe fails. By then it has spent the transmissions of its newest
+//! messages on members that it cannot reach.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::Serf;
+use super::order::{Rank, rank};
+use super::query::INTERNAL_PREFIX;
+use crate::collections::Order as _;
+use crate::config::rule_table::Correction;
+use crate::layer::SwimCx;
+use crate::msg::serf::{QUERY_FLAG_RESENT, QueryMessage};
+use crate::queue::Ticket;
+use crate::swim::Swim;
+use crate::time::{Instant, duration_nanos};
+use crate::trace::QueueKind;
+use crate::wire::redact::Redactor;
+use crate::wire::serf::{decode_query, encode_query};
+
+/// A message is kept for this many probe intervals. That covers a few probes that stay on the node's own side, and the search.
+const KEPT_INTERVALS: u64 = 10;
+/// At most this many messages are kept, the newest ones.
+const KEPT_MAX: usize = 256;
+
+/// The user events and queries that this node has queued lately, both its own and those that it forwards.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Recent {
+    /// Oldest first.
+    messages: VecDeque<Queued>,
+    /// When this node last saw a member join. That member would take earlier messages for new ones.
+    joined_at: Option<Instant>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Queued {
+    at: Instant,
+    ticket: Ticket,
+    message: Bytes,
+}
+
+impl Recent {
+    pub(super) fn redact(&mut self, redactor: &Redactor) {
+        self.messages.iter_mut().for_each(|it| it.message = redactor.serf_message(&it.message));
+    }
+}
+
+impl Serf {
+    /// Queues a user event or a query, and keeps it for a while. There is no ticket if it fits no packet.
+    pub(super) fn broadcast(
+        &mut self,
+        kind: QueueKind,
+        message: Bytes,
+        swim: &Swim,
+        cx: &mut SwimCx<'_>,
+    ) -> Option<Ticket> {
+        let ticket = self.outgoing.push(kind, message.clone(), swim, cx)?;
+        if Correction::Resend.holds(cx.config.rules()) {
+            let messages = &mut self.recent.messages;
+            messages.drain(..usize::from(messages.len() == KEPT_MAX));
+            messages.push_back(Queued { at: cx.now, ticket, message });
+        }
+        Some(ticket)
+    }
+
+    /// A member has joined, perhaps after a restart. Nothing that was queued up to now will be sent again.
+    pub(crate) fn note_join(&mut self, now: Instant) {
+        self.recent.joined_at = Some(now);
+    }
+
+    /// Forgets the messages that are too old to be sent again.
+    pub(crate) fn expire_recent(&mut self, cx: &SwimCx<'_>) {
+        let age_max = duration_nanos(cx.config.probe_interval).saturating_mul(KEPT_INTERVALS);
+        let messages = &mut self.recent.messages;
+        match messages.iter().position(|it| cx.now.nanos_since(it.at) <= age_max) {
+            Some(expired) => drop(messages.drain(..expired)),
+            None => *messages = VecDeque::new(),
+        }
+    }
+
+    /// A search has got its first answer. Each recent message starts anew with a full transmit limit, and is then forgotten.
+    pub(crate) fn resend_recent(&mut self, swim: &Swim, cx: &mut SwimCx<'_>) {
+        self.expire_recent(cx);
+        let joined_at = self.recent.joined_at;
+        let messages = core::mem::take(&mut self.recent.messages).into_iter();
+        let messages = messages.filter(|it| Some(it.at) > joined_at);
+        let mut ranked = Vec::from_iter(messages.filter_map(|it| Some((rank(&it.message)?, it))));
+        ranked.order_by_key(|it| it.0);
+        for (rank, Queued { at, ticket, message }) in ranked {
+            let (kind, copy) = match rank {
+                Rank::Event(_) => (QueueKind::Event, Some(message)),
+                Rank::Query(_) => (QueueKind::Query, aged(&message, cx.now.nanos_since(at))),
+            };
+            let Some(copy) = copy else { continue };
+            self.outgoing.remove(kind, ticket);
+            let renewed = self.outgoing.push(kind, copy, swim, cx);
+            if let (QueueKind::Event, Some(renewed)) = (kind, renewed) {
+                self.renew_own_event(ticket, renewed);
+            }
+        }
+    }
+}
+
+/// The copy of a query that is sent `age` nanoseconds after the original, with the rest of its timeout.
+///
+/// A query that is over has no copy. Neither has an internal one, because a late change of keys could undo the next.
+fn aged(message: &[u8], age: u64) -> Option<Bytes> {
+    let query = decode_query(message.get(1..)?).ok()?;
+    let timeout = query.timeout.checked_sub_unsigned(age)?;
+    if timeout <= 0 || query.name.starts_with(INTERNAL_PREFIX) {
+        return None;
+    }
+    let (flags, mut copy) = (query.flags | QUERY_FLAG_RESENT, Vec::new());
+    encode_query(&QueryMessage { timeout, flags, ..query }, &mut copy);
+    Some(copy.into())
+}
