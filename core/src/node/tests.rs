@@ -13,10 +13,13 @@ mod order;
 mod probes;
 mod queries;
 mod reach;
+mod resend;
 mod restarts;
 mod rules;
 mod same_cluster;
 mod serf;
+mod slow;
+mod strangers;
 mod tables;
 mod traces;
 mod verdicts;
@@ -74,7 +77,8 @@ struct Wire {
     datagrams: u64,
     commands: u64,
     records: Vec<(usize, Record)>,
-    /// Delay of streams; datagrams take [`DELAY`].
+    /// The delays of datagrams and of streams; both are [`DELAY`] at first.
+    datagram_delay: u64,
     stream_delay: u64,
     /// Who is not there does not refuse a stream, it is silent.
     black_hole: bool,
@@ -126,6 +130,7 @@ impl Wire {
             datagrams: 0,
             commands: 0,
             records: Vec::new(),
+            datagram_delay: DELAY,
             stream_delay: DELAY,
             black_hole: false,
             cut_at: 0,
@@ -182,7 +187,7 @@ impl Wire {
     fn deliver(&mut self, to: usize, delivery: Delivery) {
         self.sent += 1;
         let datagram = matches!(delivery, Delivery::Datagram { .. });
-        let delay = if datagram { DELAY } else { self.stream_delay };
+        let delay = if datagram { self.datagram_delay } else { self.stream_delay };
         self.in_flight.insert((self.now.plus_nanos(delay), self.sent), (to, delivery));
     }
 

@@ -24,8 +24,9 @@ use crate::wire::serf::{decode_query, encode_query};
 
 /// A message is kept for this many probe intervals. That covers a few probes that stay on the node's own side, and the search.
 const KEPT_INTERVALS: u64 = 10;
-/// At most this many messages are kept, the newest ones.
+/// Only the newest messages are kept, up to this number and this total length. Gossip needs about ten seconds to send as much.
 const KEPT_MAX: usize = 256;
+const KEPT_BYTES_MAX: usize = 32 * 1_024;
 
 /// The user events and queries that this node has queued lately, both its own and those that it forwards.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -61,8 +62,14 @@ impl Serf {
         let ticket = self.outgoing.push(kind, message.clone(), swim, cx)?;
         if Correction::Resend.holds(cx.config.rules()) {
             let messages = &mut self.recent.messages;
-            messages.drain(..usize::from(messages.len() == KEPT_MAX));
             messages.push_back(Queued { at: cx.now, ticket, message });
+            let mut bytes = 0;
+            let kept = messages.iter().rev().take(KEPT_MAX).take_while(|it| {
+                bytes += it.message.len();
+                bytes <= KEPT_BYTES_MAX
+            });
+            let dropped = messages.len() - kept.count();
+            messages.drain(..dropped);
         }
         Some(ticket)
     }

@@ -10,8 +10,13 @@ const PAYLOAD: &[u8] = b"a-secret-payload";
 
 /// Six nodes with encryption; node 0 is recorded from its first input on.
 fn recorded(options: &RecorderOptions) -> Wire {
+    recorded_under(StateRules::default(), options)
+}
+
+fn recorded_under(rules: StateRules, options: &RecorderOptions) -> Wire {
     let keyring = Keyring::with_primary(Key::new(KEY).expect("16 bytes"));
-    let mut wire = Wire::new(Options { keyring, snapshot: true, ..Options::lan() }, 6);
+    let config = Config::from(Options { keyring, snapshot: true, ..Options::lan() });
+    let mut wire = Wire::new(config.with_rules(rules), 6);
     wire.recorder = Some(Recorder::new(options, [9; 32]));
     (1..6).for_each(|node| wire.join(node, &[0]));
     wire.run(seconds(5));
@@ -84,7 +89,10 @@ fn a_ring_that_has_wrapped_replays_from_any_checkpoint() {
 
 #[test]
 fn a_batch_of_inputs_does_not_outgrow_a_small_ring() {
-    let mut wire = recorded(&RecorderOptions { bytes: RING_BYTES_MIN, ..Default::default() });
+    // With the copies that a search would send again, the node's state alone would be too large for this ring.
+    let rules = StateRules { ring_gossip: false, ..StateRules::default() };
+    let mut wire =
+        recorded_under(rules, &RecorderOptions { bytes: RING_BYTES_MIN, ..Default::default() });
     let event = |number: u8| Command::UserEvent {
         name: "e".into(),
         payload: vec![number; 400].into(),

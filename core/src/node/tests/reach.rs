@@ -7,7 +7,7 @@ use crate::config::rule_table::{Release, as_released};
 use crate::msg::swim::Dead;
 use crate::wire::swim::encode_dead;
 
-fn listening(release: Release, nodes: usize) -> Wire {
+pub(super) fn listening(release: Release, nodes: usize) -> Wire {
     let rules = as_released(StateRules::default(), release);
     let mut wire = quiet(Config::from(Options::lan()).with_rules(rules), nodes);
     wire.out.listen();

@@ -17,6 +17,7 @@ use super::wire::{Message, user_message};
 
 const KEPT_INTERVALS: u64 = 10;
 const KEPT_MAX: usize = 256;
+const KEPT_BYTES_MAX: usize = 32 * 1_024;
 
 #[derive(Default)]
 pub(super) struct Recent {
@@ -31,8 +32,13 @@ pub(super) struct Recent {
 impl Recent {
     pub(super) fn keep(&mut self, message: &Bytes, step: &Step<'_>) {
         if Correction::Resend.holds(&step.rules) {
-            self.messages.drain(..usize::from(self.messages.len() == KEPT_MAX));
             self.messages.push_back((step.now, message.clone()));
+            // The byte that says "user message" does not count.
+            while self.messages.len() > KEPT_MAX
+                || self.messages.iter().map(|it| it.1.len() - 1).sum::<usize>() > KEPT_BYTES_MAX
+            {
+                self.messages.pop_front();
+            }
         }
     }
 }

@@ -15,7 +15,7 @@ use uwasa_sim_engine::observer::Observer;
 /// A host, and the number of the process with which it began as a new member: its first, or one after a leave or without a snapshot.
 pub(super) type MemberId = (NodeIndex, u32);
 
-/// A periodic push/pull that brings events at most so long before the end of a host's join has raced with that join.
+/// Another push/pull that brings events at most this long before the end of a host's join has raced with that join.
 const RACE: Nanos = 200 * MILLISECOND;
 
 /// When a member first ran an event.
@@ -96,11 +96,11 @@ pub(super) struct Record {
     pub(super) views: BTreeSet<(NodeIndex, NodeIndex)>,
     /// The events that no process has any more, and since when.
     pub(super) forgotten: BTreeMap<Bytes, Nanos>,
-    /// A periodic push/pull has brought a host events just before its join could skip them. Under both rules, that is chance.
+    /// A push/pull has brought a host events just before its join could skip them. Under both rules, that is chance.
     pub(super) has_race: bool,
-    /// When a push/pull last brought each host an event, and when a periodic one did.
+    /// When a push/pull last brought each host an event, and when one did that was not its own join.
     brought_at: BTreeMap<NodeIndex, Nanos>,
-    brought_periodically_at: BTreeMap<NodeIndex, Nanos>,
+    offered_at: BTreeMap<NodeIndex, Nanos>,
     holders: BTreeSet<(NodeIndex, Bytes)>,
     clusters: Sets<MemberId>,
     current: BTreeMap<NodeIndex, MemberId>,
@@ -189,8 +189,8 @@ impl Observer for &mut Record {
                 self.brought_at.insert(node, at);
             }
             Fact::Trace(&Trace::PushPullEnded { merged: true, initiator, join }) => {
-                if !join && self.brought_at.get(&node) == Some(&at) {
-                    self.brought_periodically_at.insert(node, at);
+                if !(join && initiator) && self.brought_at.get(&node) == Some(&at) {
+                    self.offered_at.insert(node, at);
                 }
                 if let Some(peer) = self.peer.filter(|it| *it != node) {
                     self.on_exchange(node, peer, initiator);
@@ -206,7 +206,7 @@ impl Observer for &mut Record {
             Fact::Asked { op, command: Command::Join { .. } } => _ = self.joins.insert((node, op)),
             Fact::Done { op, .. } if self.joins.contains(&(node, op)) => {
                 self.joins.remove(&(node, op));
-                let brought_at = self.brought_periodically_at.get(&node);
+                let brought_at = self.offered_at.get(&node);
                 self.has_race |= brought_at.is_some_and(|it| at - it <= RACE);
                 let state = world.nodes[node as usize].as_ref();
                 let cluster = self.cluster_of(self.current[&node]);

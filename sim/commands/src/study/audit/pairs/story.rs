@@ -109,7 +109,11 @@ impl Author {
 
     /// New hosts boot together, and may meet each other first. Each then joins a list of new and old hosts, in any order.
     fn arrive_together(&mut self) {
-        let old = BTreeSet::from([self.host(None), self.host(None)]);
+        let first = self.host(None);
+        let mut old = vec![first, self.host(Some(first))];
+        // An old host that is still alone would gossip its queued events during the joins, and timing would decide who runs them.
+        self.join_all(0, first, &old[1..]);
+        old.truncate(1 + self.rng.index(2));
         let group = Vec::from_iter((self.hosts + 1..).take(1 + self.rng.index(GROUP_MAX)));
         self.step.arrivals.extend(group.iter().map(|it| (*it, "join = false".to_owned())));
         self.hosts += group.len();
@@ -203,7 +207,7 @@ impl Story {
             steps.push(std::mem::take(&mut it.step));
         }
         let rejoins = it.percent(30);
-        if !is_over && it.percent(60) {
+        if !is_over && it.hosts > 1 && it.percent(60) {
             it.arrive_together();
             steps.push(std::mem::take(&mut it.step));
             // The new hosts must run what is sent from now on.

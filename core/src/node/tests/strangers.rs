@@ -1,0 +1,85 @@
+//! A new host runs no old event although another new host has met it first, and a member still loses none by a join.
+
+use super::rules::config;
+use super::*;
+use crate::config::rule_table::{Release, as_released};
+
+/// The hosts `n0` and `n1`, and `new` further ones that have just started.
+fn hosts(release: Release, old_events: usize, new: usize) -> Wire {
+    let mut wire = cluster(config(Options::lan(), |it| *it = as_released(*it, release)), 2);
+    (0..old_events).for_each(|_| wire.send_event("reboot", 0, false));
+    wire.run(seconds(3));
+    for node in 2..2 + new {
+        wire.nodes.push(None);
+        wire.start(node, 1);
+    }
+    wire
+}
+
+impl Wire {
+    /// Runs these joins without replay, half a second apart.
+    fn join_in_turn(&mut self, joins: &[(usize, &[usize])]) {
+        for (node, seeds) in joins {
+            let seeds = seeds.iter().map(|it| addr(*it)).collect();
+            self.command(*node, Command::Join { seeds, replay_events: false });
+            self.run(Duration::from_millis(500));
+        }
+    }
+}
+
+#[test]
+fn new_hosts_that_meet_each_other_first_run_no_old_event() {
+    let orders: [&[(usize, &[usize])]; 5] = [
+        &[(2, &[2, 3, 0, 1]), (3, &[2, 3, 0, 1])],
+        &[(2, &[0, 3]), (3, &[1])],
+        &[(2, &[3]), (3, &[0]), (2, &[1])],
+        &[(2, &[3, 4, 0]), (4, &[0]), (3, &[1])],
+        &[(2, &[3, 4]), (2, &[0]), (3, &[4]), (3, &[1]), (4, &[0])],
+    ];
+    for joins in orders {
+        let mut wire = hosts(Release::CURRENT, 3, 3);
+        wire.join_in_turn(joins);
+        wire.send_event("deploy", 0, false);
+        wire.run(seconds(120));
+        for (node, _) in joins {
+            assert_eq!(wire.user_events(*node), 1, "n{node} in {joins:?}");
+        }
+    }
+    let mut wire = hosts(Release::V0_1_6, 3, 2);
+    wire.join_in_turn(orders[0]);
+    assert_eq!(wire.user_events(3), 3);
+}
+
+/// `n0` has joined nobody, and `n2` has joined it after `n1`.
+#[test]
+fn a_member_that_misses_the_first_event_of_its_cluster_gets_it_by_a_join() {
+    for (cut_at, sender, node, seed) in [(1, 1, 0, 1), (1, 1, 0, 2), (2, 0, 2, 0), (2, 0, 2, 1)] {
+        let mut wire = hosts(Release::CURRENT, 0, 1);
+        wire.join_in_turn(&[(2, &[0])]);
+        wire.run(seconds(2));
+        wire.cut_at = cut_at;
+        let event = Command::UserEvent { name: "e".into(), payload: Bytes::new(), coalesce: false };
+        wire.command(sender, event);
+        wire.run(seconds(3));
+        wire.cut_at = 0;
+        assert_eq!(wire.user_events(node), 0);
+        wire.join_in_turn(&[(node, &[seed])]);
+        assert_eq!(wire.user_events(node), 1, "n{node} joins n{seed}");
+    }
+}
+
+#[test]
+fn a_member_that_has_missed_both_an_event_and_a_new_host_gets_the_event_by_a_join() {
+    let mut wire = hosts(Release::CURRENT, 1, 1);
+    wire.cut_at = 1;
+    wire.join_in_turn(&[(2, &[1])]);
+    wire.command(
+        1,
+        Command::UserEvent { name: "e".into(), payload: Bytes::new(), coalesce: false },
+    );
+    wire.run(seconds(3));
+    wire.cut_at = 0;
+    assert_eq!((wire.status(0, 2), wire.user_events(0)), (None, 1));
+    wire.join_in_turn(&[(0, &[1])]);
+    assert_eq!(wire.user_events(0), 2);
+}
