@@ -41,7 +41,7 @@ fn pairs_of_runs_differ_under_the_rules_of_0_1_5_and_not_under_todays() {
         ("40", "host1 runs \"alert 1\" of host2 only under Serf's"),
         ("57", "host1 runs \"alert 2\" of host2 only under Serf's"),
         // A new seed behind the old name, and a snapshot that Serf's agent wrote.
-        ("24", "host1 lists host3 only under Uwasa's"),
+        ("95", "host1 lists host3 only under Uwasa's"),
         ("30", "host2 runs \"deploy 2\" of host1 only under Serf's"),
     ] {
         let search = |more: &[&str]| {
@@ -53,6 +53,17 @@ fn pairs_of_runs_differ_under_the_rules_of_0_1_5_and_not_under_todays() {
         assert!(found.contains("[[node]]"), "it is not shrunk: {found}");
         assert_eq!(search(&[]).status.code(), Some(0), "{seed}");
     }
+}
+
+#[test]
+fn a_new_host_that_another_has_met_first_runs_old_events_under_the_rules_of_0_1_6_only() {
+    let dir = folder("audit-newcomers");
+    let search = |more: &[&str]| {
+        sim(&dir, &[&["audit", "pairs", "--seed", "13", "--count", "1"], more].concat())
+    };
+    let found = text(&search(&["--set", "config.release='0.1.6'"]).stdout);
+    assert!(found.contains("although it was no member then"), "{found}");
+    assert_eq!(search(&[]).status.code(), Some(0));
 }
 
 /// Serf's agent refuses the old events of a merging cluster here only because it has skipped those of its own.

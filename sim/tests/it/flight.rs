@@ -27,7 +27,8 @@ fn a_recording_of_format_1_replays_and_makes_a_report() {
 fn recordings_with_each_later_extension_of_the_format_replay() {
     let dir = folder("files-flight-release");
     // In `cut-off`, an agent restarts from its snapshot, loses nine of its eleven peers, and searches for the others.
-    for name in ["0.1.5", "0.1.6", "free-names", "cut-off"] {
+    // In `0.1.7`, a new host joins after another has met it, gets late acks, and sends an event and a query into a cut.
+    for name in ["0.1.5", "0.1.6", "0.1.7", "free-names", "cut-off"] {
         let file = stored(&format!("recording-{name}.flight"));
         let output = sim(&dir, &["replay", file.to_str().expect("UTF-8"), "--out", "out"]);
         assert!(

@@ -9,6 +9,7 @@
 mod clusters;
 mod foreign_joins;
 mod paths;
+mod unmet;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +29,7 @@ use crate::fact::{Arrived, Fact, Moment};
 use clusters::Clusters;
 use foreign_joins::{ForeignJoins, stranger_at};
 use paths::Stall;
+use unmet::Unmet;
 
 /// The longest pause between two comparisons of the views with the truth.
 const COMPARISON_MAX: Nanos = 10 * SECOND;
@@ -72,6 +74,7 @@ pub(super) struct Checker {
     /// The joins that were under way at the first merge of a process. It is a member once they have ended.
     first_joins: BTreeSet<(NodeIndex, u64)>,
     foreign_joins: ForeignJoins,
+    unmet: Unmet,
     /// The hosts that have left, until a peer of their next process has seen an event. Other peers do not count as its first.
     returning: Set<NodeIndex>,
     /// The greatest Lamport time that each host had reached when its last process ended.
@@ -189,9 +192,13 @@ impl Checker {
         is_join: bool,
         stage: Stage<'_>,
     ) {
-        let mut joins = self.joins.range((host, 0)..=(host, u64::MAX));
+        let joins = self.joins.range((host, 0)..=(host, u64::MAX));
         self.first_joins.extend(joins.clone().filter(|_| is_first));
         let is_returning = stage.phase.is_live(host) && self.returning.remove(&host);
+        let is_own_join = is_join && joins.clone().next().is_some();
+        if is_own_join && self.unmet.joined([host, peer], is_returning, stage) {
+            self.open.values_mut().for_each(|sent| _ = sent.outsiders.set(host, true));
+        }
         // The peer has written its state before it merged the events of this host.
         let was_empty = self.first_events.get(&peer).is_some_and(|it| it.1 == Some(host));
         let has_events =
@@ -210,7 +217,7 @@ impl Checker {
         let is_entering =
             !keeps_promise(host, stage) && joins.clone().any(|it| self.first_joins.contains(it));
         if (is_first || is_returning || has_left) && keeps_promise(host, stage)
-            || is_join && joins.next().is_some()
+            || is_own_join
             || is_entering
         {
             self.raise_floor(host, stage);
@@ -403,7 +410,15 @@ impl Sent {
 
 impl GossipChecker for Checker {
     fn kinds(&self) -> &'static [Kind] {
-        &[Kind::Process, Kind::Input, Kind::Command, Kind::Event, Kind::Message, Kind::Other]
+        &[
+            Kind::Process,
+            Kind::Input,
+            Kind::Command,
+            Kind::Event,
+            Kind::Message,
+            Kind::Status,
+            Kind::Other,
+        ]
     }
 
     fn observe(
@@ -415,6 +430,7 @@ impl GossipChecker for Checker {
     ) {
         let Moment { at, node } = moment;
         let is_entering = self.clusters.observe(moment, fact, stage);
+        self.unmet.observe(node, fact, stage);
         match fact {
             // An agent's own rejoin is no command, so every request counts as a join until it is known.
             Fact::Input(Arrived::Command { op }) => _ = self.joins.insert((node, *op)),
