@@ -74,6 +74,14 @@ fn a_join_of_the_own_cluster_sets_no_floor_for_a_later_merge() {
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
 }
 
+/// Serf's agent repeats an event here when a cluster merges, long after a replay from a peer that lacked it.
+#[test]
+fn an_earlier_replay_does_not_ask_for_the_repeats_of_a_later_merge() {
+    let output =
+        sim(&folder("audit-replay"), &["audit", "pairs", "--seed", "20010585", "--count", "1"]);
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stdout));
+}
+
 #[test]
 fn a_scenario_of_the_search_can_be_printed_and_run() {
     let dir = folder("audit-print");

@@ -4,10 +4,14 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use serde::Serialize;
-use uwasa_sim_base::NodeIndex;
+use uwasa_core::time::SECOND;
+use uwasa_sim_base::{Nanos, NodeIndex};
 use uwasa_sim_scenario::Datacenter;
 
 use super::record::{MemberId, Record, Sent};
+
+/// A join with replay asks for the events that have run under Serf's rules by this long after it. Steps lie further apart.
+const REPLAY: Nanos = 10 * SECOND;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -92,7 +96,10 @@ fn may_miss(
     let (member, sent) = (&serf.members[&id], &serf.sent[payload]);
     let has_flag = scenario.script.replaying.contains(&id.0);
     let mut earlier = own.members.range((id.0, 0)..id);
-    let is_repeat = !member.has_replayed && earlier.any(|(_, it)| it.ran.contains_key(payload));
+    // A join with replay asks for the events of its seeds, and not for those of a cluster that merges with them later.
+    let ran_at = member.ran[payload].at;
+    let is_replayed = member.replays.iter().any(|at| ran_at < at + REPLAY);
+    let is_repeat = !is_replayed && earlier.any(|(_, it)| it.ran.contains_key(payload));
     let is_newer = |it: &Bytes| {
         serf.sent.get(it).is_some_and(|it| it.name == sent.name && it.ltime > sent.ltime)
     };

@@ -36,7 +36,8 @@ pub(super) struct Member {
     pub(super) is_dialed: bool,
     /// What it had run when that process asked for a replay.
     pub(super) before_replay: Option<Vec<Bytes>>,
-    pub(super) has_replayed: bool,
+    /// When it asked for each replay.
+    pub(super) replays: Vec<Nanos>,
     has_restarted: bool,
     /// The event clock after its last join without replay, and that of the last such join of an earlier process.
     joined_at: u64,
@@ -198,7 +199,7 @@ impl Observer for &mut Record {
             }
             Fact::Asked { command: Command::Join { replay_events: true, .. }, .. } => {
                 let it = self.member(node);
-                it.has_replayed = true;
+                it.replays.push(at);
                 if !it.has_restarted {
                     it.before_replay.get_or_insert_with(|| it.ran.keys().cloned().collect());
                 }
