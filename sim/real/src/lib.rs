@@ -87,7 +87,7 @@ impl RealScenario for Prepared {
     ) -> Result<Option<(PoolRun, Conditions)>, Box<dyn Error>> {
         let record = conductor::run(&self.plan, seed, directory, progress)?;
         let twin = Twin {
-            spec: &self.plan.simulated(),
+            spec: &self.plan.slowest(),
             plugin: self.plugin,
             is_stopped: &|| progress.stopped(),
         };

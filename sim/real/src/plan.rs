@@ -51,9 +51,20 @@ impl Plan {
         &self.programs[host as usize % self.programs.len()]
     }
 
+    /// The simulation whose figures stand beside the real ones.
     pub(crate) fn simulated(&self) -> Spec {
+        self.spec(self.programs.iter().all(|it| !it.is_uwasa))
+    }
+
+    /// The simulation that sets the deadlines of liveness. Serf's rules take much longer than Uwasa's to heal a partition, so they
+    /// apply as soon as one program is not Uwasa's.
+    pub(crate) fn slowest(&self) -> Spec {
+        self.spec(self.programs.iter().any(|it| !it.is_uwasa))
+    }
+
+    fn spec(&self, has_serf_rules: bool) -> Spec {
         let mut copy = self.scenario.clone();
-        if self.programs.iter().all(|it| !it.is_uwasa) {
+        if has_serf_rules {
             copy.scenario.config =
                 Config::clone(&copy.config).with_rules(StateRules::serf()).into();
         }
@@ -119,5 +130,14 @@ mod tests {
         let plan = plan("servers = { count = 3, sync = '9ms' }", CONSUL).expect("a plan");
         assert_eq!(*plan.simulated().root().config.rules(), StateRules::serf());
         assert!(plan.notes[0].starts_with("servers.sync "), "{:?}", plan.notes);
+    }
+
+    #[test]
+    fn a_mixed_cluster_gets_the_deadlines_of_serfs_rules() {
+        let mut plan = plan("", OURS).expect("a plan");
+        let is_serf = |spec: Spec| *spec.root().config.rules() == StateRules::serf();
+        assert!(!is_serf(plan.slowest()));
+        plan.programs.push(Program::described("p".into(), "p".into(), GO));
+        assert_eq!([plan.slowest(), plan.simulated()].map(is_serf), [true, false]);
     }
 }

@@ -5,21 +5,21 @@ use std::ops::Range;
 
 use uwasa_core::math::{push_pull_interval, suspicion_timeout};
 use uwasa_core::time::{SECOND, duration_nanos};
-use uwasa_sim_scenario::{ActionKind, Datacenter, Nanos, Servers, WorkKind};
+use uwasa_sim_scenario::{ActionKind, Datacenter, Nanos, Servers, Start, WorkKind};
 
 use super::timeline::{Client, Goal};
 use crate::schedule::{Step, steps};
 
 /// Within this many probe intervals some member probes a given one, whatever the size of the cluster.
 const PROBE_ROUNDS_MAX: u64 = 30;
-/// For a client that has never succeeded, although the cluster has a leader.
+/// For a client that has never succeeded, although the cluster has formed.
 const FIRST_SUCCESS: Nanos = SECOND;
 /// For a client that has succeeded before. Its agent may first have to give up on a connection to a server that has fallen silent.
 const NEXT_SUCCESS: Nanos = 60 * SECOND;
 
-/// The periods in which the scenario disturbs nothing, and in which no partition, cut or degraded link is open.
-pub(super) fn calm_periods(scenario: &Datacenter) -> Vec<Range<Nanos>> {
-    let disturbs = |step: &Step| match *step {
+/// Whether a step changes the members or the network.
+fn disturbs(scenario: &Datacenter, step: Step) -> bool {
+    match step {
         Step::Work(index) => matches!(
             scenario.workload[index as usize].kind,
             WorkKind::Leave { .. }
@@ -31,9 +31,32 @@ pub(super) fn calm_periods(scenario: &Datacenter) -> Vec<Range<Nanos>> {
             .servers()
             .is_some_and(|it| matches!(it.actions[index].kind, ActionKind::FailService { .. })),
         Step::Boot(_) | Step::Fault(_) | Step::FaultEnd(_) | Step::Phase(..) => true,
+    }
+}
+
+/// The time from the formation of the cluster to its first disturbance. The scenario alone says that clients can be served then.
+///
+/// A cluster that starts cold gets the time for its last boot, a second attempt to join, and an election.
+pub(super) fn intact_period(scenario: &Datacenter) -> Range<Nanos> {
+    let formed = match &scenario.start {
+        Start::Warm => 0,
+        Start::Cold { boot, join_after, retry, .. } => {
+            let last_boot = boot.iter().copied().max().unwrap_or(0);
+            let waits = [*join_after, *retry, scenario.servers().map_or(0, election)];
+            waits.into_iter().fold(last_boot, Nanos::saturating_add)
+        }
     };
+    let is_first_boot =
+        |step| matches!(step, Step::Boot(host) if !scenario.arrivals.contains_key(&host));
+    let first =
+        steps(scenario).into_iter().find(|it| disturbs(scenario, it.1) && !is_first_boot(it.1));
+    formed..first.map_or(Nanos::MAX, |it| it.0)
+}
+
+/// The periods in which the scenario disturbs nothing, and in which no partition, cut or degraded link is open.
+pub(super) fn calm_periods(scenario: &Datacenter) -> Vec<Range<Nanos>> {
     let (mut periods, mut since, mut open) = (Vec::new(), 0, BTreeSet::new());
-    for (at, step) in steps(scenario).into_iter().filter(|it| disturbs(&it.1)) {
+    for (at, step) in steps(scenario).into_iter().filter(|it| disturbs(scenario, it.1)) {
         periods.extend((open.is_empty() && since < at).then_some(since..at));
         since = at;
         if let Step::Fault(index) = step {

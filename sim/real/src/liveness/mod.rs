@@ -237,9 +237,7 @@ fn symptom(scenario: &Datacenter, goal: Goal, Gap { from, length, example }: Gap
         Goal::Leader => "no server was the leader".into(),
         Goal::Served(client) => {
             let host = scenario.node_name(timeline::clients(scenario)[client as usize].host);
-            format!(
-                "a client on {host} had no success, although the cluster had a leader and the network had no fault"
-            )
+            format!("a client on {host} had no success, although the network had no fault")
         }
     };
     let [from, until] = [from, from + length].map(nanos_text);

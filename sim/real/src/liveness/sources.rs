@@ -12,6 +12,7 @@ use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Spec};
 
+use super::deadlines::intact_period;
 use super::timeline::{Presence, Reports, Timeline};
 use crate::journal::{Fact, lock};
 
@@ -22,7 +23,7 @@ pub(super) fn of_journal<'a, 'f>(
 ) -> Timeline<'a> {
     let hosts = scenario.members().len();
     let (mut timeline, mut reports, mut facts) =
-        (Timeline::new(scenario), Reports::default(), facts.peekable());
+        (Timeline::new(scenario, intact_period(scenario)), Reports::default(), facts.peekable());
     // `None`: the host has never started an agent.
     let (mut is_member, mut is_paused) = (vec![None; hosts], vec![false; hosts]);
     let mut lists = vec![NodeSet::new(hosts); hosts];
@@ -76,8 +77,10 @@ pub(super) fn of_seed<'a>(spec: &'a Spec, seed: u64, plugin: &'a dyn Plugin) -> 
     let (scenario, reports) = (spec.root(), Arc::default());
     let reporter = spec.has_servers().then(|| Box::new(Reporter(Arc::clone(&reports))) as _);
     let options = Options { plugin: Some(plugin), ..Options::unchecked() };
-    let (mut simulation, mut timeline) =
-        (Simulation::observed(spec, seed, &options, reporter), Timeline::new(scenario));
+    let (mut simulation, mut timeline) = (
+        Simulation::observed(spec, seed, &options, reporter),
+        Timeline::new(scenario, intact_period(scenario)),
+    );
     for at in Timeline::sample_times(scenario) {
         simulation.run_until(at);
         let world = simulation.root();

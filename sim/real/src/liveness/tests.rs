@@ -1,5 +1,6 @@
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_sim_engine::fact::{Call, CallKind, CallResult, ServerFact};
+use uwasa_sim_scenario::Start;
 use uwasa_sim_servers::ServerPlugin;
 
 use super::*;
@@ -116,5 +117,34 @@ fn a_client_must_succeed_once_unless_the_simulated_one_cannot_either() {
     assert_eq!(
         [progress("1s", CallResult::Ok), progress("1us", CallResult::Timeout)],
         ["held", "not exercised"]
+    );
+}
+
+#[test]
+fn reporting_no_leader_excuses_a_failing_client_only_after_a_disturbance() {
+    let progress = |faults: &str| {
+        let text = format!(
+            "servers = 1\nduration = '4s'\nfault = [{faults}]
+            work = [{{ at = '0s', put = 'a', from = 'host2', every = '500ms' }}]"
+        );
+        verdict("progress", &text, &[], Some(Ok(())))
+    };
+    assert!(progress("").contains("a client on host2 had no success"));
+    assert_eq!(progress("{ at = '1s', for = '100ms', crash = 'host1' }"), "not exercised");
+}
+
+#[test]
+fn a_cold_cluster_counts_as_formed_after_its_boots_a_retry_and_an_election() {
+    let spec = Spec::of(
+        "title = 't'\nnodes = 3\nservers = 1\nduration = '99s'\nstart = 'cold'
+        fault = [{ at = '90s', crash = 'host3' }]",
+    );
+    let Start::Cold { boot, join_after, retry, .. } = &spec.root().start else {
+        panic!("it starts cold")
+    };
+    let last_boot = boot.iter().max().expect("there are hosts");
+    assert_eq!(
+        deadlines::intact_period(spec.root()),
+        last_boot + join_after + retry + 25 * SECOND..90 * SECOND
     );
 }

@@ -1,6 +1,7 @@
 //! Samples whether a run meets its goals. Real and simulated runs are sampled by the same code, so that they can be compared.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use uwasa_core::time::MILLISECOND;
 use uwasa_sim_engine::fact::{CallResult, LockStep, ServerFact};
@@ -107,16 +108,19 @@ impl Reports {
 pub(super) struct Timeline<'a> {
     scenario: &'a Datacenter,
     clients: Vec<Client>,
+    /// When clients must be served, whatever the servers report.
+    intact: Range<Nanos>,
     pub(super) states: BTreeMap<Goal, Vec<State>>,
     /// The clients that have succeeded at least once.
     pub(super) ever_served: BTreeSet<u32>,
 }
 
 impl<'a> Timeline<'a> {
-    pub(super) fn new(scenario: &'a Datacenter) -> Self {
+    pub(super) fn new(scenario: &'a Datacenter, intact: Range<Nanos>) -> Self {
         Self {
             scenario,
             clients: clients(scenario),
+            intact,
             states: BTreeMap::new(),
             ever_served: BTreeSet::new(),
         }
@@ -161,6 +165,9 @@ impl<'a> Timeline<'a> {
         let is_live = |host: NodeIndex| presence[host as usize] == Presence::Live;
         let has_leader = reports.leaders.iter().any(|it| is_live(*it));
         self.push(Goal::Leader, true, state(has_leader));
+        // After a disturbance, a missing leader or member counts against its own goal, which has a longer deadline. Before one,
+        // a program must not excuse its failures by reporting that it has no leader.
+        let is_formed = self.intact.contains(&at) || has_leader && unknown.is_none();
         let served_lately = std::mem::take(&mut reports.served_lately);
         for (number, client) in (0..).zip(self.clients.clone()) {
             let is_served = match client.locks {
@@ -170,8 +177,7 @@ impl<'a> Timeline<'a> {
                 None => reports.served.contains(&number) || served_lately.contains(&number),
             };
             self.ever_served.extend(is_served.then_some(number));
-            // Without a leader or without convergence, the fault belongs to those goals.
-            let can_be_served = has_leader && unknown.is_none() && is_live(client.host);
+            let can_be_served = is_formed && is_live(client.host);
             let is_active = (client.active[0]..=client.active[1]).contains(&at);
             self.push(Goal::Served(number), can_be_served && is_active, state(is_served));
         }
