@@ -60,15 +60,39 @@ fn number(value: u64) -> String {
 }
 
 /// The process of each call. A Jepsen process has one open call at a time, and a write with an unknown outcome stays open for ever.
-/// After such a write, the client therefore continues as a new process.
+/// A client therefore continues as a new process after such a write, and also if it reads several keys in one request.
 fn processes(calls: &[Call]) -> Vec<u64> {
     let clients = calls.iter().map(|it| u64::from(it.client) + 1).max().unwrap_or(0);
+    // For each client, its process and the end of that process's last call.
     let mut current = BTreeMap::new();
     let of_call = |call: &Call| {
-        let process = current.entry(call.client).or_insert_with(|| u64::from(call.client));
-        let stays_open =
-            call.ended.is_none() || call.outcome == Outcome::Unknown && call.written().is_some();
-        std::mem::replace(process, *process + if stays_open { clients } else { 0 })
+        let (process, open_until) =
+            current.entry(call.client).or_insert_with(|| (u64::from(call.client), 0));
+        if call.began < *open_until {
+            *process += clients;
+        }
+        let end = if call.written().is_some() { call.answered() } else { call.ended };
+        *open_until = end.unwrap_or(u64::MAX);
+        *process
     };
     calls.iter().map(of_call).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_final_reads_of_all_keys_overlap_so_each_has_a_process_of_its_own() {
+        let read = |(key, began)| Call {
+            client: 0,
+            host: 0,
+            key,
+            action: Action::Read(ABSENT),
+            outcome: Outcome::Done,
+            began,
+            ended: Some(began + 1),
+        };
+        assert_eq!(processes(&[(0, 1), (0, 3), (1, 3), (2, 3)].map(read)), [0, 0, 1, 2]);
+    }
 }
