@@ -89,7 +89,7 @@ impl RealScenario for Prepared {
         let record = conductor::run(&plan, seed, directory, progress)?;
         // The simulated seeds show what these very faults allow, so they do not draw their own.
         let twin = Twin {
-            spec: &plan.simulated(),
+            spec: &plan.slowest(),
             plugin: self.plugin,
             is_stopped: &|| progress.stopped(),
         };
