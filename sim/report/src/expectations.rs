@@ -1,11 +1,14 @@
 //! What each expectation is about, which decides the unit of its figure and the chart that shows it.
 
 use uwasa_sim_base::{seconds, thousands, trimmed};
+use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{Metric, Unit};
 use uwasa_sim_engine::results::outcome::ExpectOutcome;
 use uwasa_sim_scenario::{
     Datacenter, Expect, ExpectKind, FigureBound, Objective, TrafficBound, WritesAgain,
 };
+
+const NO_DATA: &str = "no data";
 
 /// An `[[expect]]` block of any kind.
 #[derive(Clone, Copy)]
@@ -84,10 +87,30 @@ impl<'a> Subject<'a> {
     }
 
     /// The median and the worst value over the seeds; `None`: it measures no number.
-    pub(super) fn median_and_worst(self, outcome: &ExpectOutcome) -> Option<[String; 2]> {
+    pub(super) fn median_and_worst(
+        self,
+        pool: &PoolSummary<'_>,
+        outcome: &ExpectOutcome,
+    ) -> Option<[String; 2]> {
         let it = outcome.figures.as_ref().filter(|it| it.seeds > 0)?;
         let worst = if self.is_lower_worse() && it.never == 0 { it.min } else { it.max };
-        Some([it.median, worst].map(|value| brief(value, self.unit())))
+        let unsampled = (0..pool.results.len()).filter(|seed| self.lacks_sample(pool, *seed));
+        let lacks_samples = it.never > 0 && unsampled.count() == it.never;
+        Some([it.median, worst].map(|value| self.in_brief(value, lacks_samples)))
+    }
+
+    /// Whether the clients of the seed at this position had no result from which to measure the figure.
+    pub(super) fn lacks_sample(self, pool: &PoolSummary<'_>, seed: usize) -> bool {
+        let Self::Objective(Objective { measure, zone, subject, .. }) = self else { return false };
+        pool.writes.as_ref().and_then(|it| it.seeds.get(seed)).is_some_and(|it| {
+            let reading = it.impact.reading(*measure, zone.as_deref(), subject.as_deref());
+            reading.sample(*measure).is_none()
+        })
+    }
+
+    /// Its figure in few characters. An outage without a value either had no sample, or did not end.
+    pub(super) fn in_brief(self, value: Option<f64>, lacks_sample: bool) -> String {
+        if value.is_none() && lacks_sample { NO_DATA.into() } else { brief(value, self.unit()) }
     }
 }
 
@@ -96,7 +119,7 @@ pub fn brief(value: Option<f64>, unit: Unit) -> String {
     let Some(value) = value else {
         return match unit {
             Unit::Duration => "no end",
-            Unit::Latency | Unit::Share | Unit::Count => "no data",
+            Unit::Latency | Unit::Share | Unit::Count => NO_DATA,
             Unit::Seconds | Unit::Mean | Unit::Percent | Unit::PerSecond | Unit::BytesPerSecond => {
                 "never"
             }

@@ -208,8 +208,9 @@ impl<'a> Missed<'a> {
             seeds.iter().filter_map(|it| it.1).chain(limits.iter().copied()).fold(0.0, f64::max);
         let end = if top > 0.0 { round_up(1.15 * scale * top) } else { 1.0 };
         let lane = |&(seed, value): &(usize, Option<f64>)| {
-            let (fill, texts) =
-                (if has_held(seed) { MET } else { MISSED }, vec![brief(value, unit)]);
+            let fill = if has_held(seed) { MET } else { MISSED };
+            let lacks_sample = self.subject.lacks_sample(self.pool, seed);
+            let texts = vec![self.subject.in_brief(value, lacks_sample)];
             let bar = Bar {
                 from: 0.0,
                 until: value.map_or(end, |it| scale * it),

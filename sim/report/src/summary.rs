@@ -112,7 +112,7 @@ pub fn under_serf(pool: &PoolSummary<'_>, index: usize) -> Option<impl Serialize
 
 /// The figures over all seeds. `--json` prints them too.
 pub fn over_seeds(pool: &PoolSummary<'_>) -> impl Serialize {
-    let last_fault = pool.values.first().and_then(|it| it.get(LAST_FAULT));
+    let last_fault = pool.values.iter().filter_map(|it| it.get(LAST_FAULT)).reduce(f64::max);
     object! {
         events: &pool.outcome.events,
         departures: &pool.outcome.departures,

@@ -154,6 +154,51 @@ fn seeds_that_share_their_draws_get_a_warning_and_the_key_ends_it() {
 }
 
 #[test]
+fn a_seed_that_draws_no_fault_does_not_hide_the_convergence_of_the_others() {
+    let rest = "nodes = 4\nseeds = 12\nduration = '30s'\ndraw_per_seed = true
+        fault = [{ at = '2s', for = '10s', crash = 'host1', cycle = { on = '2s', off = { low = '1s', high = '14s' }, each = true } }]";
+    let dir = scenario("no-fault", rest);
+    has_in_order(
+        &piped(&dir, &[]),
+        &["converged median", "after the last fault (at ", " to ", "of 12 seeds had a fault"],
+    );
+    assert_eq!(summary(&dir)["over_seeds"]["last_fault_s"], 12.0, "the latest of all seeds");
+}
+
+#[test]
+fn an_audit_draws_the_faults_of_each_seed() {
+    let fault = "fault=[{ at = '2s', for = '4s', pause = '*', cycle = { on = '1s', off = '1s', pick = 1 } }]";
+    for audit in ["rules", "pairs", "why"] {
+        let flags = ["audit", audit, "--count", "1", "--set", "draw_per_seed=true", "--set", fault];
+        let output = sim(&folder("terminal-audit"), &flags);
+        let said = text(&output.stderr);
+        assert!(matches!(output.status.code(), Some(0 | 1)) && !said.contains("panic"), "{said}");
+    }
+}
+
+#[test]
+#[cfg(unix)]
+fn a_terminal_shows_that_a_watcher_saw_no_instance() {
+    let rest = "nodes = 4\nservers = 3\nduration = '25s'\nservice = [{ name = 'web' }]
+        work = [{ at = '3s', watch_service = 'web', from = 'host1' }]
+        fault = [{ at = '10s', fail_service = 'web' }]";
+    let shown = on_terminal(&scenario("fewest", rest), &["s.toml", "--no-report"], "1");
+    has_in_order(&shown, &["fewest instances that a watcher saw 0"]);
+}
+
+#[test]
+#[cfg(unix)]
+fn an_outage_without_a_sample_is_not_called_endless() {
+    let rest = "nodes = 4\nservers = 3\nseeds = 2\nduration = '15s'\nnetwork.loss = 1.0\nservice = [{ name = 'web' }]
+        work = [{ at = '1s', dns = 'web' }]
+        expect = [{ dns_dead = { at_most = '5s' } }, { dns_failed = { at_most = '60s' } }]";
+    let dir = scenario("unsampled", rest);
+    let shown = on_terminal(&dir, &["s.toml"], "1");
+    has_in_order(&shown, &["no data no data 0/2", "no end no end 0/2"]);
+    assert!(!header(&dir).contains("no end"));
+}
+
+#[test]
 fn a_capsule_has_the_faults_that_its_seed_has_drawn() {
     let dir = scenario(
         "capsule",

@@ -68,13 +68,17 @@ fn locks(pool: &PoolSummary<'_>) -> Vec<Row> {
     rows
 }
 
-/// A measure is a main row if it is about the availability of requests, or if something went wrong.
+/// A measure is a main row if it is about the availability of requests or instances, or if something went wrong.
 fn is_main(zones: &[ZoneFigures], measure: Measure) -> bool {
     use Measure::{DnsFailed, HttpFailed, ReadsUnavailable, WatchesUnavailable, WritesUnavailable};
     let has_writers = zones.iter().any(|it| it.median_and_worst(WritesUnavailable).is_some());
     let is_basic = matches!(
         measure,
-        WritesUnavailable | ReadsUnavailable | WatchesUnavailable | Measure::LocksLost
+        WritesUnavailable
+            | ReadsUnavailable
+            | WatchesUnavailable
+            | Measure::LocksLost
+            | Measure::FewestInstances
     ) || matches!(measure, DnsFailed | HttpFailed) && !has_writers;
     let mut worst = zones.iter().filter_map(|zone| Some(zone.median_and_worst(measure)?[1]));
     is_basic

@@ -20,7 +20,7 @@ type Cell = (Tone, String);
 
 pub(super) fn rows(pool: &PoolSummary<'_>, sets: &[String], width: usize) -> Vec<Row> {
     let expects = &pool.outcome.expects;
-    let of_one = |(index, subject)| cells(subject, &expects[index], pool.serf_expects.get(index));
+    let of_one = |(index, subject)| cells(pool, subject, index);
     let subjects = Subject::all(pool.scenario).into_iter().take(expects.len());
     let mut cells = Vec::from_iter(subjects.enumerate().map(of_one));
     cells.insert(0, headings(pool));
@@ -51,8 +51,9 @@ fn headings(pool: &PoolSummary<'_>) -> [Cell; 4] {
     [median, worst, own, serf].map(|it| (Tone::Faint, it.to_owned()))
 }
 
-fn cells(subject: Subject<'_>, own: &ExpectOutcome, serf: Option<&ExpectOutcome>) -> [Cell; 4] {
-    let [median, worst] = subject.median_and_worst(own).unwrap_or_default();
+fn cells(pool: &PoolSummary<'_>, subject: Subject<'_>, index: usize) -> [Cell; 4] {
+    let (own, serf) = (&pool.outcome.expects[index], pool.serf_expects.get(index));
+    let [median, worst] = subject.median_and_worst(pool, own).unwrap_or_default();
     // Serf's result does not decide the verdict, so its miss is not red.
     let share = |it: &ExpectOutcome, missed| {
         (if it.met { Tone::Plain } else { missed }, format!("{}/{}", it.held, it.seeds))

@@ -213,8 +213,17 @@ pub(super) fn times(it: &Quantiles) -> String {
 }
 
 fn recovery(pool: &PoolSummary<'_>) -> Option<String> {
-    let (it, fault) = (pool.quantiles(RECOVERY)?, pool.quantiles(LAST_FAULT)?.max?);
-    let after = format!("after the last fault (at {fault:.1} s)");
+    // Seeds that draw their own faults differ in the last one, and some may have none.
+    let faults = || pool.values.iter().filter_map(|it| it.get(LAST_FAULT));
+    let [first, last] = [faults().reduce(f64::min)?, faults().reduce(f64::max)?];
+    let (it, [first, last]) =
+        (pool.quantiles(RECOVERY)?, [first, last].map(|at| format!("{at:.1}")));
+    let at = if first == last { last } else { format!("{first} to {last}") };
+    let only = match faults().count() {
+        all if all == pool.values.len() => String::new(),
+        some => format!("; only {some} of {} seeds had a fault", pool.values.len()),
+    };
+    let after = format!("after the last fault (at {at} s{only})");
     let text = match it.never {
         0 => format!("{} {after}", times(&it)),
         all if all == it.seeds => format!("never {after}"),

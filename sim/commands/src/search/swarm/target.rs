@@ -35,6 +35,8 @@ impl Target {
     pub fn new(configured: &Configured) -> Result<Self, ScenarioErrors> {
         let document = Document(configured.standalone()).with_parts(|_, part| {
             part.0.remove("fault");
+            // Each seed gets a scenario of its own, and the swarm fits further faults to the phases that the parser reports.
+            part.0.remove("draw_per_seed");
             if let Some(Value::Table(servers)) = part.0.get_mut("servers") {
                 // It excuses those faults, and would hide what the random ones do.
                 servers.remove("allow");
@@ -226,6 +228,17 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+
+    #[test]
+    fn the_key_for_the_removed_faults_does_not_change_the_drawn_ones() {
+        let drawn = |key: &str| {
+            let text = format!("title = 't'\nduration = '30s'\nnodes = 5\nservers = 3\n{key}");
+            let files = crate::testing::PROGRAM.config_files();
+            let configured = files.parse(&text, Path::new("t.toml"), &[]).unwrap();
+            Target::new(&configured).unwrap().generate(1).document.render()
+        };
+        assert_eq!(drawn("draw_per_seed = true"), drawn(""));
+    }
 
     #[test]
     fn every_kind_of_cluster_keeps_its_hosts_and_settings_and_gets_faults() {

@@ -136,6 +136,7 @@ fn compare(situation: &Situation, index: usize, values: &[(u64, f64, f64)]) -> O
 }
 
 fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situation) -> Measured {
+    let spec = &*spec.for_seed(seed);
     let (scenario, mut mistakes) = (spec.root(), Mistakes::default());
     let observer: Box<dyn Observer> = Box::new(&mut mistakes);
     let options = Options { plugin, ..Options::unchecked() };

@@ -206,6 +206,7 @@ fn ask(
     let asked_at = START + draft.number(8_000, 90_000);
     draft.duration = START + 91_000;
     let spec = parsed(&draft.text(fault.name), sets)?;
+    let spec = spec.for_seed(seed);
     let mut simulation = Simulation::new(&spec, seed, &Options { plugin, ..Options::unchecked() });
     let world = simulation.root_mut();
     world.keep_evidence();

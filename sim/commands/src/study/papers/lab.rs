@@ -138,7 +138,8 @@ impl<'a> Lab<'a> {
         stop_if_asked(0);
         let options = Options { progress: Some(&stop_if_asked), ..Options::unchecked() };
         let tally = tally.map(|it| Box::new(it) as _);
-        Simulation::observed(spec, seed, &options, tally).finish().into_root().result
+        let spec = spec.for_seed(seed);
+        Simulation::observed(&spec, seed, &options, tally).finish().into_root().result
     }
 
     fn counted(&self, spec: &Spec, seed: u64) -> Run {

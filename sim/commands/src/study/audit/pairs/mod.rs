@@ -99,7 +99,7 @@ fn compare(
 }
 
 fn record(spec: &Spec, seed: u64) -> Record {
-    let mut record = Record::default();
+    let (spec, mut record) = (&*spec.for_seed(seed), Record::default());
     let observer: Box<dyn Observer> = Box::new(&mut record);
     let mut simulation = Simulation::observed(spec, seed, &Options::unchecked(), Some(observer));
     simulation.run_until(spec.root().duration);
