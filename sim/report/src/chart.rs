@@ -10,6 +10,7 @@ use uwasa_sim_base::count;
 use super::axis::Axis;
 use super::canvas::{Align, Brush, Color, DrawError, Paint};
 pub use heat::{Heat, Shade};
+pub(super) use labels::curve_name;
 pub(super) use lanes::{Area, Bar, Fill, Lane, Lanes, row_name};
 use legend::Legend;
 

@@ -4,11 +4,12 @@ use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{counted, grouped, reached, seconds, trimmed};
 use uwasa_sim_engine::results::metrics::{QuerySpread, Replies, SeedResult};
 use uwasa_sim_engine::results::query_names::QueryName;
-use uwasa_sim_scenario::named;
 
 use super::axis::{Axis, nice_step, round_up};
 use super::canvas::Color;
-use super::chart::{BLUE, Chart, Curve, Flag, GREEN, ORANGE, PURPLE, SKY, Stroke, VERMILLION};
+use super::chart::{
+    BLUE, Chart, Curve, Flag, GREEN, ORANGE, PURPLE, SKY, Stroke, VERMILLION, curve_name,
+};
 use super::facts::Facts;
 use super::figures::{Figure, POINTS, fan_curves, median_of, within_band};
 use super::stats::{coverage, fans, grid};
@@ -122,7 +123,8 @@ fn groups(results: &[SeedResult]) -> Vec<Group<'_>> {
                 Some((_, group)) => group.sent.push(query),
                 None => {
                     let turn = if key.1 > 0 { format!(" ({})", key.1 + 1) } else { String::new() };
-                    let label = format!("{}{turn}", named(&query.name));
+                    let names = result.queries.iter().map(|it| it.name.as_str());
+                    let label = curve_name(&query.name, names) + &turn;
                     groups.push((key, Group { label, sent: vec![query] }));
                 }
             }

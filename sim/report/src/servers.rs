@@ -3,13 +3,13 @@
 use uwasa_sim_base::{count, seconds, trimmed};
 use uwasa_sim_engine::results::history::{Document, leaders};
 use uwasa_sim_engine::results::metrics::servers::{Role, ServerHistory, State};
-use uwasa_sim_scenario::{Datacenter, named};
+use uwasa_sim_scenario::Datacenter;
 
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
 use super::chart::{
     BLUE, Bar, Chart, Curve, Fill, GREEN, Lane, Lanes, ORANGE, PURPLE, SKY, SOFT, Stroke,
-    VERMILLION, row_name,
+    VERMILLION, curve_name, row_name,
 };
 use super::figures::{Figure, POINTS_MAX};
 use super::{flags, keys, timeline, zones};
@@ -188,11 +188,13 @@ fn logs(seed: RecordedSeed<'_>) -> Figure {
         return Figure::missing(LOGS, title, "The servers' logs are empty.");
     }
     let (mut curves, mut ahead) = (Vec::new(), Vec::new());
-    for (index, server) in servers.started().into_iter().enumerate() {
+    let started = servers.started();
+    for (index, &server) in started.iter().enumerate() {
         let color = COLORS[index % COLORS.len()];
         // Logs that are equal lie on each other: a narrow line on wider ones.
         let width = 2.4 + 2.4 * count(index.min(6));
-        let mut label = named(scenario.node_name(server));
+        let names = started.iter().map(|it| scenario.node_name(*it));
+        let mut label = curve_name(scenario.node_name(server), names);
         for life in lives(servers, server, document.duration) {
             let agreed = level(life.iter().map(|&(at, _, agreed)| (time(at), entries(agreed))));
             let label = std::mem::take(&mut label);

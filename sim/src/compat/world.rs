@@ -127,6 +127,7 @@ pub struct World<'a> {
 }
 
 impl<'a> World<'a> {
+    /// It runs the faults that `scenario` lists, also with `draw_per_seed`. [`play`] draws those of the seed.
     pub fn new(scenario: &'a Scenario, seed: u64) -> Self {
         Self::start(scenario, seed, None)
     }

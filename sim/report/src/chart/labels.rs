@@ -1,6 +1,8 @@
-//! Shortens the labels of a chart's rows so that they still differ.
+//! Shortens the labels of a chart's rows and curves so that they still differ.
 
 use std::collections::BTreeMap;
+
+use uwasa_sim_scenario::named;
 
 use crate::canvas::Face;
 
@@ -30,15 +32,35 @@ fn apart(face: &Face, texts: &[&str], size: f64, room: f64) -> Vec<String> {
     let cut = Vec::from_iter(texts.iter().map(|it| face.fit(it, size, room)));
     let shorten = |(text, own): (&&str, &String)| {
         let alike = texts.iter().zip(&cut).filter(|(other, it)| *it == own && *other != text);
-        let shared = |other: &&str| {
-            text.chars().zip(other.chars()).take_while(|(one, two)| one == two).count()
+        let Some(common) = alike.map(|(other, _)| shared(text, other)).max() else {
+            return own.clone();
         };
-        let Some(common) = alike.map(|(other, _)| shared(other)).max() else { return own.clone() };
-        let from = |start: usize| format!("…{}", String::from_iter(text.chars().skip(start)));
+        let from = |start: usize| tail(text, start);
         let whole = (1..=common).map(from).find(|it| face.width(it, size) <= room);
         whole.unwrap_or_else(|| face.fit(&from(common.saturating_sub(CONTEXT)), size, room))
     };
     texts.iter().zip(&cut).map(shorten).collect()
+}
+
+/// One of `all` as the name of a curve. It loses its start instead of its end if another would otherwise look the same.
+pub(crate) fn curve_name<'a>(name: &str, all: impl Iterator<Item = &'a str>) -> String {
+    let cut = named(name);
+    if cut == name {
+        return cut;
+    }
+    let alike = all.filter(|it| *it != name && named(it) == cut);
+    let Some(common) = alike.map(|it| shared(name, it)).max() else { return cut };
+    let whole = (1..=common).map(|start| tail(name, start)).find(|it| named(it) == *it);
+    whole.unwrap_or_else(|| named(&tail(name, common.saturating_sub(CONTEXT))))
+}
+
+/// How many characters two texts have in common at their start.
+fn shared(one: &str, other: &str) -> usize {
+    one.chars().zip(other.chars()).take_while(|(one, two)| one == two).count()
+}
+
+fn tail(text: &str, start: usize) -> String {
+    format!("…{}", String::from_iter(text.chars().skip(start)))
 }
 
 fn numbered(face: &Face, labels: Vec<String>, size: f64, room: f64) -> Vec<String> {
@@ -74,6 +96,17 @@ mod tests {
             narrow[0].ends_with("2a: writes") && narrow[1].ends_with("2b: writes"),
             "{narrow:?}"
         );
+    }
+
+    #[test]
+    fn curves_with_a_long_common_start_keep_what_differs() {
+        for end in ["", ".consul-server.platform.svc.cluster.local"] {
+            let all = [0, 1].map(|it| format!("prod-eu-west-1-platform-consul-server-{it}{end}"));
+            let [one, other] =
+                [0, 1].map(|it| curve_name(&all[it], all.iter().map(String::as_str)));
+            assert!(one.contains("er-0") && other.contains("er-1"), "{one} {other}");
+        }
+        assert_eq!(curve_name("host1", ["host1", "host2"].into_iter()), "host1");
     }
 
     #[test]

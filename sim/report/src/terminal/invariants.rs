@@ -36,6 +36,7 @@ pub(super) fn gist(pool: &PoolSummary<'_>) -> Option<Row> {
     let is_off = |it: &&InvariantOutcome| pool.excuses.iter().any(|off| off.invariant == it.name);
     let off = match all.iter().filter(|it| pool.has_held(it)).filter(is_off).count() {
         0 => String::new(),
+        1 => " (1 of them was not checked all the time)".into(),
         off => format!(" ({off} of them were not checked all the time)"),
     };
     let violated = listed(pool, "violated", |it| it.fail > 0);
