@@ -88,11 +88,8 @@ impl RealScenario for Prepared {
         let plan = Rc::new(self.plan.for_seed(seed));
         let record = conductor::run(&plan, seed, directory, progress)?;
         // The simulated seeds show what these very faults allow, so they do not draw their own.
-        let twin = Twin {
-            spec: &plan.slowest(),
-            plugin: self.plugin,
-            is_stopped: &|| progress.stopped(),
-        };
+        let twin =
+            Twin { spec: &plan.slowest(), plugin: self.plugin, is_stopped: &|| progress.stopped() };
         let mut judged = record.and_then(|it| verdict::judge(&plan.scenario, seed, it, twin));
         judged.iter_mut().for_each(|(run, _)| run.note_faults(&plan.scenario));
         Ok(judged)

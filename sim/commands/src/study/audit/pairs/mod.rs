@@ -102,6 +102,7 @@ fn compare(
 
 /// The first run without a race, or else the last one.
 fn record(spec: &Spec, seed: u64) -> Record {
+    let spec = &*spec.for_seed(seed);
     let mut record = run(spec, seed);
     for attempt in 1..ATTEMPTS_MAX {
         if record.has_race {
