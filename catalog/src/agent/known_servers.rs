@@ -38,6 +38,9 @@ pub(super) struct KnownServers {
     pub(super) predecessors: BTreeSet<ClusterId>,
     /// On a client of Uwasa's servers: the node ids of the servers of Consul that it refuses.
     pub(super) consul_servers: BTreeSet<String>,
+    /// On a client: the node ids of Uwasa's servers that it refuses, because its cluster has restored a backup that lists them and
+    /// names no cluster.
+    pub(super) origin_servers: BTreeSet<String>,
     /// On a client: the other clusters that it refuses. Most have run beside its own.
     pub(super) rivals: BTreeSet<ClusterId>,
     /// Addresses by name. A server keeps those of the others in the Raft configuration, and a client those of the servers of its
@@ -59,13 +62,20 @@ impl KnownServers {
         let ids = |key: &str| {
             value[key].as_array().into_iter().flatten().filter_map(Value::as_u64).collect_tree()
         };
-        let node_ids = value["consul_servers"].as_array().into_iter().flatten();
+        let node_ids = |key: &str| {
+            let ids = value[key].as_array().into_iter().flatten();
+            ids.filter_map(|it| Some(it.as_str()?.to_owned())).collect_tree()
+        };
+        // 0.1.6 did not record which of the clusters that a client had left were retired by a restore, so all stay refused.
+        let mut rivals: BTreeSet<_> = ids("rivals");
+        rivals.append(&mut ids("left"));
         let consul = (value["consul"] == true).then_some(Cluster::Consul);
         Self {
             own: consul.or(value["cluster"].as_u64().map(Cluster::Uwasa)),
             predecessors: ids("predecessors"),
-            consul_servers: node_ids.filter_map(|it| Some(it.as_str()?.to_owned())).collect_tree(),
-            rivals: ids("rivals"),
+            consul_servers: node_ids("consul_servers"),
+            origin_servers: node_ids("origin_servers"),
+            rivals,
             addresses: addresses.collect_tree(),
         }
     }
@@ -79,6 +89,9 @@ impl KnownServers {
         }
         if !self.consul_servers.is_empty() {
             value["consul_servers"] = json!(self.consul_servers);
+        }
+        if !self.origin_servers.is_empty() {
+            value["origin_servers"] = json!(self.origin_servers);
         }
         if !self.predecessors.is_empty() {
             value["predecessors"] = json!(self.predecessors);
@@ -151,6 +164,15 @@ mod tests {
         assert_eq!(known.encode().parse::<Value>().ok(), file.parse().ok());
     }
 
+    /// A client of 0.1.7 wrote this file after its servers had restored a backup of 0.1.6.
+    #[test]
+    fn the_format_with_the_servers_of_an_origin_opens() {
+        let file = include_str!("../../tests/data/known-servers-origin-servers.json");
+        let known = KnownServers::decode(file.as_bytes());
+        assert_eq!(known.origin_servers, ["191d9344-f370-4940-abb8-10c2687779a1".into()].into());
+        assert_eq!(known.encode().parse::<Value>().ok(), file.parse().ok());
+    }
+
     /// A client of 0.1.6 wrote this file. It had left one cluster, followed a recovery of the next, and then met a third.
     #[test]
     fn the_format_with_left_clusters_opens() {
@@ -158,10 +180,9 @@ mod tests {
         let known = KnownServers::decode(file.as_bytes());
         assert_eq!(known.own, Some(Cluster::Uwasa(7_064_106_174_074_557_005)));
         assert_eq!(known.predecessors, [17_860_252_072_340_215_340].into());
-        assert_eq!(known.rivals, [9_055_545_090_201_664_776].into());
+        // The cluster that it had left may be one from whose backup its own was rebuilt.
+        assert_eq!(known.rivals, [9_055_545_090_201_664_776, 10_738_134_080_070_388_614].into());
         assert_eq!(known.addresses["b1"].to_string(), "127.0.0.4:8300");
-        // A client no longer refuses a cluster merely because it has used it before.
-        assert!(known.is_new(Cluster::Uwasa(10_738_134_080_070_388_614)));
         assert_eq!(KnownServers::decode(known.encode().as_bytes()), known);
     }
 }

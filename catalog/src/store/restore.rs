@@ -19,7 +19,7 @@ use crate::entry;
 use crate::mutant::{Mutant, Planted};
 pub use backup::{Backup, read_backup};
 #[doc(hidden)]
-pub use origin::Origin;
+pub use origin::{ListedServers, Origin};
 
 /// The first byte of a log entry that holds a [`Step`].
 pub(crate) const TAG: u8 = 0xf3;

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 use uwasa_catalog::entry::EncodingError;
 use uwasa_catalog::store::restore::consul::{self, Inventory, StateError};
-use uwasa_catalog::store::restore::{Backup, Origin, read_backup};
+use uwasa_catalog::store::restore::{Backup, ListedServers, Origin, read_backup};
 use uwasa_catalog::store::{Snapshot, Store};
 
 use super::gzip::Members;
@@ -55,15 +55,17 @@ pub(crate) struct Contents {
     pub(crate) meta: Value,
     /// Of a backup in Consul's format: what was read, and what was left out.
     pub(crate) inventory: Option<Inventory>,
+    servers: ListedServers,
 }
 
 impl Contents {
-    /// The cluster of which the backup was made; `None` for a backup of 0.1.6 or earlier.
+    /// The cluster of which the backup was made. One of 0.1.6 or earlier has no cluster id, so its servers stand in.
     pub(crate) fn origin(&self) -> Option<Origin> {
         if let Some(inventory) = &self.inventory {
             return inventory.origin().cloned();
         }
-        let cluster = u64::from_str_radix(self.meta["ClusterID"].as_str()?, 16).ok()?;
+        let Some(cluster) = self.meta["ClusterID"].as_str() else { return self.servers.origin() };
+        let cluster = u64::from_str_radix(cluster, 16).ok()?;
         Some(Origin::new(self.meta["Datacenter"].as_str()?, cluster))
     }
 }
@@ -223,6 +225,7 @@ fn unpack(
 ) -> Result<Contents, ArchiveError> {
     let mut tar = tar::Archive::new(Members::new(input));
     let (mut meta, mut state, mut sums, mut inventory) = (None, None, None, None);
+    let mut servers = ListedServers::default();
     // Raw: the library would read long names and sparse maps of any size into memory.
     for (count, entry) in tar.entries()?.raw(true).enumerate() {
         let entry = entry?;
@@ -238,7 +241,10 @@ fn unpack(
         }
         let mut file = Tally::new(entry);
         if name == STATE && state.is_none() {
-            let decoded = read_state(&mut file, &mut |chunk| sink(size, chunk));
+            let decoded = read_state(&mut file, &mut |chunk| {
+                servers.read(&chunk);
+                sink(size, chunk)
+            });
             file.error.take().map_or(Ok(()), Err)?;
             inventory = decoded?;
             if file.bytes < size {
@@ -264,7 +270,7 @@ fn unpack(
             return Err(ArchiveError::Checksum(name));
         }
     }
-    Ok(Contents { meta: serde_json::from_slice(&meta)?, inventory })
+    Ok(Contents { meta: serde_json::from_slice(&meta)?, inventory, servers })
 }
 
 fn read_state(
@@ -329,6 +335,14 @@ mod tests {
         let ids: Vec<uuid::Uuid> =
             serde_json::from_value(origin["consul_servers"].clone()).unwrap();
         assert_eq!(ids.len(), 1, "{origin}");
+    }
+
+    #[test]
+    fn a_backup_of_an_earlier_release_names_the_node_ids_of_its_servers() {
+        let archive = include_bytes!("../../tests/data/format-9/backup.tgz");
+        let origin = json!(read(&archive[..], |_, _| true).unwrap().origin());
+        let ids: Vec<uuid::Uuid> = serde_json::from_value(origin["servers"].clone()).unwrap();
+        assert!(!ids.is_empty() && origin["cluster"].is_null(), "{origin}");
     }
 
     #[test]

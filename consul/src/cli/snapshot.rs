@@ -242,7 +242,7 @@ pub(super) fn restore(call: &Call) -> CommandResult {
 }
 
 pub(super) fn inspect(call: &Call) -> CommandResult {
-    let Contents { meta, inventory } = verify(&open(call)?)?;
+    let Contents { meta, inventory, .. } = verify(&open(call)?)?;
     let rows = ["ID", "Size", "Index", "Term", "Version"].map(|name| {
         let value: &Value = &meta[name];
         (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned))

@@ -5,6 +5,7 @@
 //! the command fires the same claim several times, a second apart. Old events arrive together, and a client acts only on a claim
 //! that it hears twice with a pause between.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,8 @@ use crate::replica::ClusterId;
 
 /// The time between two events of one claim that shows the claim to be current.
 const PAUSE: std::ops::RangeInclusive<u64> = SECOND / 2..=10 * SECOND;
+/// How many claims a client follows at a time. A playbook may run the command on all servers at once.
+const CLAIMS_MAX: usize = 32;
 
 /// One run of the command. The serde names are the format of the event's payload.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -64,15 +67,18 @@ impl Claim {
     }
 }
 
-/// The last claim that a client has heard while it waited, and when it heard it first.
+/// The last claims that a client has heard while it waited, and when it heard each first.
 #[derive(Default)]
-pub(super) struct LastClaim(Option<(Claim, Instant)>);
+pub(super) struct HeardClaims(VecDeque<(Claim, Instant)>);
 
-impl LastClaim {
+impl HeardClaims {
     /// Takes an event, and returns whether its claim has now proved to be current.
     pub(super) fn is_confirmed_by(&mut self, claim: Claim, now: Instant) -> bool {
-        self.0.take_if(|(last, _)| *last != claim);
-        let (_, first) = *self.0.get_or_insert((claim, now));
-        PAUSE.contains(&now.nanos_since(first))
+        if let Some((_, first)) = self.0.iter().find(|(heard, _)| *heard == claim) {
+            return PAUSE.contains(&now.nanos_since(*first));
+        }
+        self.0.truncate(CLAIMS_MAX - 1);
+        self.0.push_front((claim, now));
+        false
     }
 }

@@ -19,7 +19,7 @@ use super::known_servers::{Cluster, KnownServers};
 use super::links::Links;
 use super::{Input, LinkId, Member, Output};
 use crate::rpc::{Hello, Message};
-use claim::LastClaim;
+use claim::HeardClaims;
 pub use claim::{Claim, ClaimError};
 use rules::{Choice, Scene};
 use survey::{LEADER_TIMEOUT, Survey};
@@ -53,7 +53,7 @@ pub(super) struct Chooser {
     /// The other clusters that the log has named.
     logged: BTreeSet<Cluster>,
     warn_at: Option<Instant>,
-    last_claim: LastClaim,
+    claims: HeardClaims,
 }
 
 impl Chooser {
@@ -229,7 +229,7 @@ impl Chooser {
 
     /// Takes an event of a claim. Returns whether the client has made the claimed cluster its own.
     pub(super) fn on_claim(&mut self, claim: Claim, now: Instant) -> bool {
-        if !self.is_waiting() || !self.last_claim.is_confirmed_by(claim, now) {
+        if !self.is_waiting() || !self.claims.is_confirmed_by(claim, now) {
             return false;
         }
         let (claimed, former) = (claim.cluster(), self.memory.own);
@@ -263,6 +263,8 @@ impl Chooser {
         memory.predecessors.extend(&sighting.predecessors);
         memory.rivals.extend(others.iter().filter_map(|(cluster, _)| cluster.id()));
         memory.rivals.retain(|id| Some(*id) != chosen.id() && !memory.predecessors.contains(id));
+        memory.origin_servers.extend(sighting.origin_servers.iter().cloned());
+        memory.origin_servers.retain(|id| !sighting.node_ids.contains(id));
         if chosen == Cluster::Consul {
             memory.consul_servers.clear();
         } else {

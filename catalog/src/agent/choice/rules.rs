@@ -24,6 +24,10 @@ pub(super) struct Sighting {
     pub(super) predecessors: BTreeSet<ClusterId>,
     /// Node ids of Consul's servers: the live ones if this cluster is Consul's, and else those whose backup it has restored.
     pub(super) consul_servers: BTreeSet<String>,
+    /// On Uwasa's servers: the node ids of those that have greeted.
+    pub(super) node_ids: BTreeSet<String>,
+    /// The node ids of Uwasa's servers whose backup it has restored, if that backup did not name its cluster.
+    pub(super) origin_servers: BTreeSet<String>,
     /// It has no data yet, and waits for a backup of Consul.
     pub(super) awaits_restore: bool,
     /// Its servers have the names and addresses of all those that the client remembers of its own cluster.
@@ -35,7 +39,9 @@ impl Sighting {
         match other.cluster {
             _ if self.cluster == other.cluster => false,
             Cluster::Consul => !self.consul_servers.is_disjoint(&other.consul_servers),
-            Cluster::Uwasa(id) => self.predecessors.contains(&id),
+            Cluster::Uwasa(id) => {
+                self.predecessors.contains(&id) || !self.origin_servers.is_disjoint(&other.node_ids)
+            }
         }
     }
 
@@ -52,8 +58,10 @@ impl Sighting {
             return !self.consul_servers.is_disjoint(&memory.consul_servers);
         };
         // Retired servers take a new cluster id when they are moved or recovered, but their data is as old as before.
-        let has_retired_data = !self.former_ids.is_disjoint(&memory.predecessors)
-            && !own.id().is_some_and(|it| self.predecessors.contains(&it));
+        let was_retired = !self.former_ids.is_disjoint(&memory.predecessors)
+            || !self.node_ids.is_disjoint(&memory.origin_servers);
+        let has_retired_data =
+            was_retired && !own.id().is_some_and(|it| self.predecessors.contains(&it));
         memory.predecessors.contains(&id) || has_retired_data || memory.rivals.contains(&id)
     }
 }

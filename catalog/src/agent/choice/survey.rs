@@ -164,6 +164,8 @@ impl Survey {
                 former_ids: BTreeSet::new(),
                 predecessors: BTreeSet::new(),
                 consul_servers: BTreeSet::new(),
+                node_ids: BTreeSet::new(),
+                origin_servers: BTreeSet::new(),
                 awaits_restore: false,
                 is_in_place: !memory.addresses.is_empty()
                     && memory.addresses.iter().all(|(name, addr)| {
@@ -180,7 +182,12 @@ impl Survey {
             sighting.former_ids.extend(hello.successions.iter().map(|it| it.from));
             sighting.predecessors.extend(&sighting.former_ids);
             sighting.awaits_restore |= hello.awaits_restore;
+            sighting.node_ids.insert(server.node_id.clone());
             if let Some(origin) = &hello.origin {
+                // A backup that lists this very server is one of its own cluster.
+                if !origin.servers.contains(&server.node_id) {
+                    sighting.origin_servers.extend(origin.servers.iter().cloned());
+                }
                 sighting.predecessors.extend(origin.cluster);
                 sighting.consul_servers.extend(origin.consul_servers.iter().cloned());
             }

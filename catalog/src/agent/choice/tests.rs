@@ -7,7 +7,8 @@ use super::rules::{Choice, Scene, Sighting, choose};
 use super::*;
 
 /// `A` was moved to `B`, and `B` to `C`. `S` was also moved from `A`, and `R` has restored a backup of `A`. `H` is HashiCorp's
-/// Consul, and `M` has restored its backup. `X` and `Y` have come from none of them.
+/// Consul, and `M` has restored its backup. `O` has restored a backup of `A` that names only node ids, and `P` is `O` after a move to
+/// the hosts of `A`. `X` and `Y` have come from none of them.
 fn cluster(letter: char) -> Cluster {
     if letter == 'H' { Cluster::Consul } else { Cluster::Uwasa(letter.into()) }
 }
@@ -18,6 +19,7 @@ fn sighting(word: &str) -> Sighting {
         "B" | "S" => ("A", ""),
         "C" => ("AB", ""),
         "R" => ("", "A"),
+        "P" => ("O", ""),
         _ => ("", ""),
     };
     Sighting {
@@ -27,6 +29,11 @@ fn sighting(word: &str) -> Sighting {
         former_ids: former_ids.chars().map(u64::from).collect(),
         predecessors: former_ids.chars().chain(origin.chars()).map(u64::from).collect(),
         consul_servers: word.starts_with(['H', 'M']).then(|| "h1".into()).into_iter().collect(),
+        node_ids: [
+            if word.starts_with(['A', 'B', 'C', 'S', 'P']) { "A" } else { &word[..1] }.into()
+        ]
+        .into(),
+        origin_servers: word.starts_with('O').then(|| "A".into()).into_iter().collect(),
         awaits_restore: word.contains('0'),
         is_in_place: word.contains('='),
     }
@@ -50,6 +57,7 @@ fn decide(memory: &str, seen: &str) -> Choice {
         own: words().find(|it| it.len() == 1).map(|it| sighting(it).cluster),
         predecessors: ids('<'),
         consul_servers: memory.contains("met").then(|| "h1".into()).into_iter().collect(),
+        origin_servers: BTreeSet::new(),
         rivals: ids('~'),
         addresses: [("own1".to_owned(), ([192, 0, 2, 1], 8300).into())].into(),
     };
@@ -208,6 +216,33 @@ fn a_client_remembers_what_is_retired_but_not_what_it_has_merely_used() {
             "{history}"
         );
     }
+}
+
+#[test]
+fn a_backup_without_a_cluster_id_retires_the_servers_that_it_lists() {
+    for (history, used) in [
+        ("A,O,A,O", "AO?O"),
+        ("O,A", "O?"),
+        ("O,S", "O?"),
+        ("A,A O,A- O", "A?O"),
+        ("A O-,A- O", "?O"),
+        ("O,X", "OX"),
+        ("O,P", "OP"),
+        ("O,A=,X,A", "OAXA"),
+    ] {
+        let mut client = Chooser::default();
+        let found = String::from_iter(history.split(',').map(|it| client.meet(it)));
+        assert_eq!(found, used, "{history}");
+    }
+}
+
+#[test]
+fn claims_from_several_servers_at_once_do_not_cancel_each_other() {
+    let claims = [1, 2, 3].map(|it| Claim::new(Uuid::from_u128(it), cluster('A').id()));
+    let mut client = Chooser::default();
+    client.meet("A X");
+    assert!(!claims.iter().any(|it| client.on_claim(*it, Instant::ZERO)));
+    assert!(client.on_claim(claims[0], Instant::from_nanos(SECOND)));
 }
 
 #[test]

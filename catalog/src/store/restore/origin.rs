@@ -1,6 +1,6 @@
 //! Where the restored backups came from. Clients take a cluster for the successor of its origin.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ use crate::store::{Snapshot, Store};
 /// How many different origins a state remembers. All but one of them would have to be ignored before the limit matters.
 const ORIGINS_MAX: usize = 8;
 /// The greeting of a server carries these ids, so a backup must not make it large.
-const CONSUL_SERVERS_MAX: usize = 32;
+const SERVERS_MAX: usize = 32;
 const NODE_ID_BYTES_MAX: usize = 64;
 
 /// The cluster of which a backup was made.
@@ -19,10 +19,45 @@ const NODE_ID_BYTES_MAX: usize = 64;
 pub struct Origin {
     /// Empty if the backup does not say.
     pub(crate) datacenter: String,
-    /// `None` for HashiCorp's Consul, which has no cluster id.
+    /// `None` for HashiCorp's Consul, which has no cluster id, and for a backup of 0.1.6 or earlier, which does not name it.
     pub(crate) cluster: Option<u64>,
     /// The node ids of Consul's servers, which stand in for that.
     pub(crate) consul_servers: BTreeSet<String>,
+    /// The node ids of Uwasa's servers, if they have to stand in for it.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) servers: BTreeSet<String>,
+}
+
+fn has_room(ids: &BTreeSet<String>, node_id: &str) -> bool {
+    (1..=NODE_ID_BYTES_MAX).contains(&node_id.len()) && ids.len() < SERVERS_MAX
+}
+
+/// Finds the servers that the catalog in a backup of Uwasa lists.
+#[doc(hidden)]
+#[derive(Default, Debug)]
+pub struct ListedServers {
+    /// The ids of all nodes, by their names in lower case. A backup has its nodes before its services.
+    node_ids: BTreeMap<String, String>,
+    servers: BTreeSet<String>,
+}
+
+impl ListedServers {
+    /// Takes the next chunk of the backup.
+    pub fn read(&mut self, chunk: &Snapshot) {
+        let nodes = chunk.nodes.iter().map(|it| (it.node.name.to_lowercase(), it.node.id.clone()));
+        self.node_ids.extend(nodes);
+        for row in chunk.services.iter().filter(|it| it.service.id == "consul") {
+            let id = self.node_ids.get(&row.node.to_lowercase());
+            self.servers.extend(id.filter(|it| has_room(&self.servers, it)).cloned());
+        }
+    }
+
+    /// The origin of a backup that does not name its cluster; `None` if it lists no server either.
+    #[must_use]
+    pub fn origin(&self) -> Option<Origin> {
+        let servers = self.servers.clone();
+        (!servers.is_empty()).then(|| Origin { servers, ..Origin::default() })
+    }
 }
 
 impl Origin {
@@ -34,9 +69,7 @@ impl Origin {
 
     /// Adds a server that the catalog in a backup of Consul lists.
     pub(super) fn add_consul_server(&mut self, datacenter: String, node_id: String) {
-        if (1..=NODE_ID_BYTES_MAX).contains(&node_id.len())
-            && self.consul_servers.len() < CONSUL_SERVERS_MAX
-        {
+        if has_room(&self.consul_servers, &node_id) {
             self.datacenter = datacenter;
             self.consul_servers.insert(node_id);
         }

@@ -35,10 +35,10 @@ fn is_waiting(client: &Agent) -> bool {
     gauges.find(|it| it["Name"] == "consul.client.waiting_for_cluster").unwrap()["Value"] == 1
 }
 
-/// The clusters that a client has stored as the predecessors of its own.
-fn predecessors(client: &Agent) -> Value {
+/// A field of the file in which a client remembers its cluster.
+fn stored(client: &Agent, field: &str) -> Value {
     let file = std::fs::read(client.dir.path().join("data/known-servers.json")).unwrap_or_default();
-    serde_json::from_slice::<Value>(&file).unwrap_or_default()["predecessors"].take()
+    serde_json::from_slice::<Value>(&file).unwrap_or_default()[field].take()
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn a_client_refuses_the_origin_of_a_backup_until_that_claims_it() {
     run(new.start().ready(), &["snapshot", "restore", &backup]);
     // The client has never met the old server.
     write_with_retry(client.start(), "new");
-    wait_for("the client knows the origin", || predecessors(client).is_array());
+    wait_for("the client knows the origin", || stored(client, "predecessors").is_array());
     new.stop(Signal::SIGKILL);
     client.stop(Signal::SIGKILL);
     old.start().ready();
@@ -117,8 +117,19 @@ fn the_origin_in_a_stored_data_directory_and_in_a_stored_backup_reaches_the_clie
             run(server, &["snapshot", "restore", backup]);
         }
         assert_eq!(server.get("/v1/kv/?keys"), json!(["cluster"]));
-        let has_origin =
-            || predecessors(client).as_array().is_some_and(|it| it.contains(&json!(ORIGIN)));
+        let has_origin = || {
+            stored(client, "predecessors").as_array().is_some_and(|it| it.contains(&json!(ORIGIN)))
+        };
         wait_for("the client knows the origin", has_origin);
     }
+}
+
+#[test]
+fn the_servers_in_a_backup_without_a_cluster_id_reach_the_clients() {
+    let mut cluster = Cluster::prepared(1, 1);
+    cluster.start();
+    let [server, client] = &mut cluster.agents[..] else { unreachable!() };
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/format-3/backup.tgz");
+    run(server.ready(), &["snapshot", "restore", backup]);
+    wait_for("the client knows their node ids", || stored(client, "origin_servers").is_array());
 }
