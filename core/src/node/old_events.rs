@@ -8,7 +8,7 @@ mod legacy;
 use std::collections::BTreeSet;
 
 use super::Node;
-use super::sessions::Role;
+use super::sessions::{Role, Sender};
 use crate::config::rule_table::Correction;
 use crate::pool::Pool;
 use crate::serf::state::OldEvents;
@@ -17,7 +17,13 @@ use crate::wire::serf::State;
 
 impl Node {
     /// To be called while Serf's records do not have the members of `state` yet.
-    pub(super) fn old_events(&self, join: bool, state: &State<'_>, pool: &Pool) -> OldEvents {
+    pub(super) fn old_events(
+        &self,
+        join: bool,
+        sender: Sender,
+        state: &State<'_>,
+        pool: &Pool,
+    ) -> OldEvents {
         let serf = &self.serf;
         // A peer that knows a newcomer already may exchange states with it before its own join is answered.
         let concerns_join = join || serf.is_newcomer();
@@ -40,7 +46,7 @@ impl Node {
         {
             OldEvents::CatchUp
         } else if Correction::History.holds(rules) {
-            self.history(join, state, pool)
+            self.history(join, sender, state, pool)
         } else if legacy::skips_events(self, join, state, pool) {
             OldEvents::Skip
         } else {
@@ -78,7 +84,7 @@ impl Node {
     }
 
     /// For a peer that shows none of the members which this node has missed.
-    fn history(&self, join: bool, state: &State<'_>, pool: &Pool) -> OldEvents {
+    fn history(&self, join: bool, sender: Sender, state: &State<'_>, pool: &Pool) -> OldEvents {
         let (past, is_asked) = (&self.serf.catch_up, self.joins.ignores_old_events());
         let mut names = state.status_ltimes().flatten().map(|it| it.0);
         let me = pool.name(self.swim.me());
@@ -111,7 +117,7 @@ impl Node {
         };
         let is_strange = || {
             Correction::Strangers.holds(self.config.rules())
-                && self.serf.may_offer_history(state, &self.swim, pool)
+                && self.serf.may_offer_history(state, sender.dialed, &self.swim, pool)
         };
         if join && is_asked && (self.joins.has_first() || !names.any(is_member) || is_strange()) {
             OldEvents::Skip

@@ -86,12 +86,24 @@ pub(super) struct Session {
     pub(super) deadline: Instant,
     /// Whether our dial has succeeded.
     pub(super) is_connected: bool,
+    /// The address that this node has dialed.
+    #[serde(default)]
+    pub(super) to: Option<SocketAddr>,
 }
 
 impl Session {
     pub(super) fn new(role: Role, deadline: Instant) -> Self {
-        Self { role, reader: role.reader(), deadline, is_connected: false }
+        Self { role, reader: role.reader(), deadline, is_connected: false, to: None }
     }
+}
+
+/// What a node knows of the other end of a push/pull. The state itself does not name its sender.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Sender {
+    /// The node may have dialed itself.
+    pub(super) may_be_own: bool,
+    /// The address that this node has dialed, unless the peer has opened the stream.
+    pub(super) dialed: Option<SocketAddr>,
 }
 
 /// All open sessions of one node.

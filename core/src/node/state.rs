@@ -2,13 +2,14 @@
 
 use smallvec::SmallVec;
 
+use super::sessions::Sender;
 use super::{Node, Turn};
 use crate::config::rule_table::Correction;
 use crate::layer::Action;
 use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::{PushPullHeader, PushPullNode};
 use crate::pool::{NodeId, Pool, Vsn};
-use crate::serf::state::Origin;
+use crate::serf::state::{OldEvents, Origin};
 use crate::stats::{DropReason, bump};
 use crate::swim::{RemoteEntry, RemoteVersions};
 use crate::trace::{MemberState, Trace};
@@ -106,7 +107,7 @@ impl Node {
     pub(super) fn merge(
         &mut self,
         join: bool,
-        may_be_own: bool,
+        sender: Sender,
         state: &PushPull<'_>,
         turn: &mut Turn<'_>,
     ) -> bool {
@@ -135,7 +136,7 @@ impl Node {
             self.merge_entry(entry, *guess, turn);
         }
         if !state.user_state().is_empty() {
-            self.merge_user_state(join, may_be_own, state.user_state(), turn);
+            self.merge_user_state(join, sender, state.user_state(), turn);
         }
         true
     }
@@ -204,7 +205,7 @@ impl Node {
     pub(super) fn merge_user_state(
         &mut self,
         join: bool,
-        may_be_own: bool,
+        sender: Sender,
         bytes: &[u8],
         turn: &mut Turn<'_>,
     ) {
@@ -224,7 +225,7 @@ impl Node {
             self.stats.drop(DropReason::Decode);
             return;
         };
-        let old = self.old_events(join, &state, turn.pool);
+        let old = self.old_events(join, sender, &state, turn.pool);
         if Correction::AddedEvents.holds(self.config.rules()) && self.serf_skips_events(join) {
             let floor = &mut self.serf.catch_up.added_below;
             *floor = state.clocks.event.max(*floor);
@@ -234,12 +235,18 @@ impl Node {
         if join {
             self.serf.note_join(self.now);
             if !self.joins.asked.is_empty() && Correction::Strangers.holds(self.config.rules()) {
-                self.serf.introduce_members(&state, &self.swim, turn.pool);
+                self.serf.introduce_seed(&state, sender.dialed, &self.swim, turn.pool);
+                // Otherwise the join has set no floor, and its next seed may still offer the history of these members.
+                if matches!(old, OldEvents::Skip | OldEvents::CatchUp)
+                    || !self.joins.ignores_old_events()
+                {
+                    self.serf.introduce_members(&state, &self.swim, turn.pool);
+                }
             }
         }
         let origin = Origin {
             has_same_statuses: state.knows_statuses() && self.is_said(|_| true),
-            is_self: may_be_own && state.clocks.event <= self.serf.events.time(),
+            is_self: sender.may_be_own && state.clocks.event <= self.serf.events.time(),
         };
         // What others hold about whoever comes back is of its earlier life: nobody forces that to leave again.
         let margin = if join { 0 } else { UNHEARD_LEAVES_MAX };

@@ -7,7 +7,7 @@ use core::net::SocketAddr;
 
 use super::bulk::Ending;
 use super::message::BULK_TYPE;
-use super::sessions::{Role, Session};
+use super::sessions::{Role, Sender, Session};
 use super::{Node, Turn, packet_rules};
 use crate::command::JoinFailure;
 use crate::io::{OpId, Scratch, StreamAction, StreamFailure, StreamId, StreamInput};
@@ -82,7 +82,7 @@ impl Node {
     ) {
         self.streams.dialed += 1;
         let id = StreamId(self.streams.dialed * 2);
-        self.open(id, Session::new(role, deadline));
+        self.open(id, Session { to: Some(to), ..Session::new(role, deadline) });
         turn.out.stream(id, &StreamAction::Dial { to });
     }
 
@@ -320,6 +320,7 @@ impl Node {
     }
 
     fn on_stream_message(&mut self, id: StreamId, message: &StreamMessage, turn: &mut Turn<'_>) {
+        let dialed = self.streams.sessions.get(&id).and_then(|it| it.to);
         let Some(role) = self.close(id) else { return };
         if let Role::Bulk { node } = role {
             turn.out.stream(id, &StreamAction::Reset);
@@ -343,7 +344,8 @@ impl Node {
                 swim::decode_ack(message.body()).is_ok()
             }
             (_, MessageType::PushPull) if role.offers_state() => {
-                self.on_push_pull_reply(role, message.body(), turn)
+                let sender = Sender { may_be_own: self.joins_itself(role, turn.pool), dialed };
+                self.on_push_pull_reply(role.is_join(), sender, message.body(), turn)
             }
             _ if role.offers_state() => {
                 // An error reply, mostly: the peer cannot read us, or refuses us.
@@ -518,7 +520,7 @@ impl Node {
         self.send_state(id, false, join, turn);
         let may_be_own =
             self.streams.sessions.values().any(|it| self.joins_itself(it.role, turn.pool));
-        let merged = self.merge(join, may_be_own, &state, turn);
+        let merged = self.merge(join, Sender { may_be_own, dialed: None }, &state, turn);
         if merged && !self.joins.ignores_old_events() {
             self.settle_in(turn);
         }
@@ -529,10 +531,15 @@ impl Node {
         true
     }
 
-    fn on_push_pull_reply(&mut self, role: Role, body: &[u8], turn: &mut Turn<'_>) -> bool {
-        let (join, may_be_own) = (role.is_join(), self.joins_itself(role, turn.pool));
+    fn on_push_pull_reply(
+        &mut self,
+        join: bool,
+        sender: Sender,
+        body: &[u8],
+        turn: &mut Turn<'_>,
+    ) -> bool {
         let merged = match swim::framed_push_pull(body) {
-            Ok(state) => self.merge(join, may_be_own, &state, turn),
+            Ok(state) => self.merge(join, sender, &state, turn),
             Err(_) => {
                 self.stats.drop(DropReason::Decode);
                 false

@@ -22,6 +22,9 @@ pub(super) struct LateAcks {
     /// The estimated round-trip time in nanoseconds, and the time at which that estimate expires.
     rtt: u64,
     until: Instant,
+    /// Set while all late acks have arrived together, to the time of the first. That shows a paused process and no slow network.
+    #[serde(default)]
+    burst_at: Option<Instant>,
 }
 
 impl LateAcks {
@@ -45,8 +48,11 @@ impl LateAcks {
     pub(super) fn measure(&mut self, rtt: u64, cx: &SwimCx<'_>) {
         let interval = cx.config.probe_interval;
         if rtt > duration_nanos(interval) && Correction::LateAcks.holds(cx.config.rules()) {
-            let before = if cx.now < self.until { self.rtt } else { 0 };
-            self.rtt = rtt.max(before.midpoint(rtt));
+            if cx.now >= self.until {
+                (self.rtt, self.burst_at) = (0, Some(cx.now));
+            }
+            self.burst_at.take_if(|at| cx.now > *at + cx.config.probe_timeout);
+            self.rtt = rtt.max(self.rtt.midpoint(rtt));
             self.until = cx.now + interval.saturating_mul(MEMORY_INTERVALS);
         }
     }
@@ -54,7 +60,7 @@ impl LateAcks {
     /// How long the ping of a suspect waits for its ack, in nanoseconds. It is at most the longest probe window.
     pub(super) fn timeout(&self, cx: &SwimCx<'_>) -> u64 {
         let config = cx.config;
-        if cx.now >= self.until {
+        if cx.now >= self.until || self.burst_at.is_some() {
             return duration_nanos(config.probe_timeout);
         }
         let window = config.probe_interval.saturating_mul(config.awareness_max_multiplier);

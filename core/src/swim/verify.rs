@@ -58,7 +58,7 @@ impl Swim {
         let is_stale = |it: &Suspicion| {
             it.check.as_ref().is_some_and(|check| check.sent.is_some())
                 && self.timing(cx).before_deadline(it) <= cx.now
-                && trusted_ping(it, cx.now).is_none()
+                && trusted_ping(it, self.timing(cx), cx.now).is_none()
         };
         match self
             .table
@@ -186,7 +186,7 @@ impl Swim {
             self.follow_verdict(node, cx);
             return true;
         }
-        let recent = trusted_ping(suspicion, cx.now);
+        let recent = trusted_ping(suspicion, timing, cx.now);
         let answer_by = recent.unwrap_or(cx.now).plus_nanos(timing.wait);
         if answer_by <= cx.now {
             return false;
@@ -220,9 +220,11 @@ impl Swim {
 }
 
 /// When the unanswered ping was sent, if it is recent and this node's own link seemed to work.
-fn trusted_ping(suspicion: &Suspicion, now: Instant) -> Option<Instant> {
+fn trusted_ping(suspicion: &Suspicion, timing: Timing, now: Instant) -> Option<Instant> {
     let Sent(sent, _) = suspicion.check.as_ref().filter(|check| check.is_trusted)?.sent?;
-    (now.nanos_since(sent) <= suspicion.timeout_min()).then_some(sent)
+    // A ping must not expire while it is awaited, or each `dead` message would send another and postpone the verdict.
+    let age_max = suspicion.timeout_min().saturating_add(timing.wait.saturating_sub(timing.margin));
+    (now.nanos_since(sent) <= age_max).then_some(sent)
 }
 
 /// Replaces the timer of the check. It has the same kind as that of the deadline, and at the same time they are one timer.

@@ -173,7 +173,9 @@ impl Script {
             }
             "merge_remote_state" => {
                 let (state, join) = (bytes_of(&args["hex"]), args["is_join"] == json!(true));
-                self.work(|node, turn| node.merge_user_state(join, false, &state, turn));
+                self.work(|node, turn| {
+                    node.merge_user_state(join, sessions::Sender::default(), &state, turn)
+                });
             }
             "end_of_join" => {
                 self.node.joins.asked.pop_first();

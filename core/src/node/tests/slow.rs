@@ -44,6 +44,38 @@ fn late_acks_do_not_keep_a_crashed_member_alive() {
     assert!(wire.seconds_until_failed(0, 9) <= 30);
 }
 
+#[test]
+fn repeated_dead_messages_do_not_postpone_a_verdict_while_acks_are_late() {
+    let mut wire = listening(Release::CURRENT, 3);
+    wire.delay_all(3_000);
+    wire.run(seconds(20));
+    wire.crash(2);
+    let dead = Dead { incarnation: 1_000, node: "n2", from: "n1" };
+    let dead = encoded(|out| encode_dead(&dead, out));
+    for _ in 0..20 {
+        wire.input(0, Input::Datagram { from: addr(1), bytes: &dead });
+        wire.run(seconds(1));
+    }
+    assert_eq!(wire.status(0, 2), Some(MemberStatus::Failed));
+}
+
+/// A process that was paused answers all waiting pings at once.
+#[test]
+fn one_burst_of_late_acks_does_not_delay_the_next_verdict() {
+    let seconds_after = |delay| {
+        let mut wire = listening(Release::CURRENT, 3);
+        // Each node begins one probe in this second.
+        wire.datagram_delay = delay * MILLISECOND;
+        wire.run(seconds(1));
+        wire.delay_all(1);
+        wire.run(seconds(15));
+        wire.crash(2);
+        wire.seconds_until_failed(0, 2)
+    };
+    let (prompt, late) = (seconds_after(1), seconds_after(7_000));
+    assert!(late <= prompt + 1, "{late} s against {prompt} s");
+}
+
 /// `n0` has the WAN profile, and the five others have that of a LAN.
 fn with_remote_member(release: Release) -> Wire {
     let rules = as_released(StateRules::default(), release);

@@ -83,3 +83,62 @@ fn a_member_that_has_missed_both_an_event_and_a_new_host_gets_the_event_by_a_joi
     wire.join_in_turn(&[(0, &[1])]);
     assert_eq!(wire.user_events(0), 2);
 }
+
+impl Wire {
+    /// `n0` and the nodes below `cut_at` miss an event of `sender`.
+    fn miss_event(&mut self, cut_at: usize, sender: usize) {
+        self.cut_at = cut_at;
+        let event = Command::UserEvent { name: "e".into(), payload: Bytes::new(), coalesce: false };
+        self.command(sender, event);
+        self.run(seconds(3));
+        self.cut_at = 0;
+        assert_eq!(self.user_events(0), 0);
+    }
+}
+
+/// The seed `n4` answers `n0` before it has the intents of the others, so its state does not show which of them is the first host.
+#[test]
+fn the_seed_of_hosts_that_start_together_is_no_stranger() {
+    let mut wire = Wire::new(Options::lan(), 5);
+    for node in (0..4).rev() {
+        wire.command(node, Command::Join { seeds: vec![addr(4)], replay_events: false });
+    }
+    wire.run(seconds(3));
+    wire.miss_event(1, 4);
+    wire.join_in_turn(&[(0, &[4])]);
+    assert_eq!(wire.user_events(0), 1);
+}
+
+#[test]
+fn a_host_that_has_joined_unseen_does_not_make_the_first_event_history() {
+    let mut wire = hosts(Release::CURRENT, 0, 1);
+    wire.cut_at = 1;
+    wire.join_in_turn(&[(2, &[1])]);
+    wire.miss_event(1, 1);
+    assert_eq!(wire.status(0, 2), None);
+    wire.join_in_turn(&[(0, &[1])]);
+    assert_eq!(wire.user_events(0), 1);
+}
+
+#[test]
+fn a_seed_that_has_replayed_the_history_does_not_pass_it_on_to_a_new_host() {
+    let mut wire = hosts(Release::CURRENT, 3, 2);
+    wire.join_in_turn(&[(2, &[3])]);
+    wire.command(2, Command::Join { seeds: vec![addr(0)], replay_events: true });
+    wire.run(Duration::from_millis(500));
+    wire.join_in_turn(&[(3, &[2, 0])]);
+    wire.run(seconds(120));
+    assert_eq!([2, 3].map(|it| wire.user_events(it)), [3, 0]);
+}
+
+#[test]
+fn an_event_that_two_new_hosts_share_does_not_open_the_history_of_their_next_seed() {
+    let mut wire = hosts(Release::CURRENT, 3, 2);
+    wire.join_in_turn(&[(2, &[3])]);
+    let event = Command::UserEvent { name: "up".into(), payload: Bytes::new(), coalesce: false };
+    wire.command(2, event);
+    wire.run(seconds(3));
+    wire.join_in_turn(&[(2, &[0]), (3, &[2, 0])]);
+    wire.run(seconds(120));
+    assert_eq!([2, 3].map(|it| wire.user_events(it)), [1, 1]);
+}

@@ -196,7 +196,8 @@ impl Checker {
         self.first_joins.extend(joins.clone().filter(|_| is_first));
         let is_returning = stage.phase.is_live(host) && self.returning.remove(&host);
         let is_own_join = is_join && joins.clone().next().is_some();
-        if is_own_join && self.unmet.joined([host, peer], is_returning, stage) {
+        let is_first_join = joins.clone().any(|it| self.first_joins.contains(it));
+        if is_own_join && self.unmet.joined([host, peer], is_first_join, is_returning, stage) {
             self.open.values_mut().for_each(|sent| _ = sent.outsiders.set(host, true));
         }
         // The peer has written its state before it merged the events of this host.
@@ -214,8 +215,7 @@ impl Checker {
         let has_left =
             peer.and_then(|it| it.member_status(NodeId(host))) == Some(MemberStatus::Left);
         // While a new process joins, other push/pulls may end first. Without the promise, they skip in place of the join.
-        let is_entering =
-            !keeps_promise(host, stage) && joins.clone().any(|it| self.first_joins.contains(it));
+        let is_entering = !keeps_promise(host, stage) && is_first_join;
         if (is_first || is_returning || has_left) && keeps_promise(host, stage)
             || is_own_join
             || is_entering

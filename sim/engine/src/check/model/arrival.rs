@@ -33,6 +33,8 @@ pub(super) struct Arrival {
     pub(super) withheld: Vec<UserEvent>,
     /// The members that it has neither seen join nor met by a join of its own.
     pub(super) strangers: BTreeSet<NodeId>,
+    /// The address that the node has dialed for the stream which it reads now.
+    pub(super) dialed: Option<SocketAddr>,
     /// It has answered the ping of a check of seeds.
     pub(super) is_sought: bool,
     knows_queries: bool,
@@ -115,6 +117,7 @@ impl Arrival {
             merges_left: 0,
             withheld: Vec::new(),
             strangers: BTreeSet::new(),
+            dialed: None,
             is_sought: false,
             before_leave: Some(saved.newest_event).filter(|it| is_foreign && *it > saved.clocks[1]),
             knows_queries: config.snapshot && saved.has_members(),
@@ -233,6 +236,7 @@ impl Process {
             && Correction::History.holds(&step.rules)
             && dialed.map_or(self.streams.is_open_to(own), |it| it == own)
             && self.has_peers();
+        self.arrival.dialed = dialed;
         self.arrival.own_clock = may_be_own.then_some(self.events.clock);
     }
 

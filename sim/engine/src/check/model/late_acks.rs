@@ -17,6 +17,8 @@ pub(super) struct LateAcks {
     ended: VecDeque<(u32, Nanos)>,
     /// The estimated round-trip time, and when it expires.
     estimate: Option<(Nanos, Nanos)>,
+    /// When the first and the last ack of that estimate have arrived.
+    span: (Nanos, Nanos),
 }
 
 impl LateAcks {
@@ -36,6 +38,7 @@ impl LateAcks {
     pub(super) fn measure(&mut self, started_at: Nanos, step: &Step<'_>) {
         let (rtt, interval) = (step.now - started_at, duration_nanos(step.config.probe_interval));
         if rtt > interval && Correction::LateAcks.holds(&step.rules) {
+            self.span = (self.rtt(step.now).map_or(step.now, |_| self.span.0), step.now);
             let rtt = self.rtt(step.now).map_or(rtt, |old| rtt.max(old.midpoint(rtt)));
             self.estimate = Some((rtt, step.now + MEMORY_INTERVALS * interval));
         }
@@ -49,6 +52,8 @@ impl LateAcks {
         let config = step.config;
         let window =
             duration_nanos(config.probe_interval) * u64::from(config.awareness_max_multiplier);
-        self.rtt(step.now).map_or(duration_nanos(config.probe_timeout), |it| window.min(it * 3 / 2))
+        let timeout = duration_nanos(config.probe_timeout);
+        let rtt = self.rtt(step.now).filter(|_| self.span.1 - self.span.0 > timeout);
+        rtt.map_or(timeout, |it| window.min(it * 3 / 2))
     }
 }

@@ -27,16 +27,28 @@ impl Process {
                 None => it.state.is_some(),
             })
         };
-        if !applies || !state.status_ltimes().flatten().any(|it| is_stranger(it.0)) {
+        if !applies {
             return old;
         }
         let floor = self.events.floor.max(self.events.oldest(step.config));
         let oldest = state.events().flatten().map(|it| it.0).filter(|it| *it >= floor).min();
-        if oldest.is_some_and(|it| self.events.has_all_at(it, state)) {
+        let seed = oldest.and(self.seed_in(state, step));
+        let counts = |(name, ltime)| is_stranger(name) && seed.is_none_or(|it| ltime <= it.1);
+        if !state.status_ltimes().flatten().any(counts)
+            || oldest.is_some_and(|it| self.events.has_all_at(it, state))
+        {
             old
         } else {
             OldEvents::Skipped
         }
+    }
+
+    /// The entry of `state` for the live member that the node has dialed.
+    fn seed_in<'a>(&self, state: &State<'a>, step: &Step<'_>) -> Option<(&'a str, u64)> {
+        state.status_ltimes().flatten().find(|(name, _)| {
+            let row = step.pool.find(name).and_then(|id| self.table.get(id));
+            row.is_some_and(|it| it.is_live() && Some(it.addr()) == self.arrival.dialed)
+        })
     }
 
     /// The member of this name is no stranger any more.
@@ -44,12 +56,25 @@ impl Process {
         step.pool.find(name).iter().for_each(|id| _ = self.arrival.strangers.remove(id));
     }
 
-    /// A state is merged. During the node's own join, it introduces the members with an intent, and the only one without.
-    pub(super) fn note_join(&mut self, state: &State<'_>, is_join: bool, step: &Step<'_>) {
+    /// A state is merged. During the node's own join, it introduces the seed. Unless that join has delivered events which it could
+    /// have skipped, it also introduces the members with an intent, and the only one without.
+    pub(super) fn note_join(
+        &mut self,
+        state: &State<'_>,
+        is_join: bool,
+        old: OldEvents,
+        step: &Step<'_>,
+    ) {
         if is_join {
             self.recent.joined_at = Some(step.now);
         }
         if !is_join || !self.commands.has_join(false) {
+            return;
+        }
+        self.seed_in(state, step).iter().for_each(|it| self.introduce(it.0, step));
+        if self.commands.has_join(true)
+            && !matches!(old, OldEvents::Skipped | OldEvents::MissedSince(_))
+        {
             return;
         }
         let others = state.status_ltimes().flatten().filter(|it| it.0 != step.name(self.me));

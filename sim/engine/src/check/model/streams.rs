@@ -518,7 +518,7 @@ impl Process {
         old: OldEvents,
         step: &mut Step<'_>,
     ) -> Verdict {
-        self.note_join(state, is_join, step);
+        self.note_join(state, is_join, old, step);
         let clocks = [&mut self.members.clock, &mut self.events.clock, &mut self.queries.clock];
         for (clock, next) in
             clocks.into_iter().zip([state.clocks.member, state.clocks.event, state.clocks.query])

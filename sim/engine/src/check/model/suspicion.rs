@@ -54,10 +54,11 @@ impl Suspicion {
     }
 
     /// When the unanswered ping was sent, if it is recent and counts.
-    fn recent_ping(&self, now: Nanos) -> Option<Nanos> {
+    fn recent_ping(&self, wait: Nanos, step: &Step<'_>) -> Option<Nanos> {
+        let extra = wait.saturating_sub(duration_nanos(step.config.probe_timeout));
         self.ping
             .as_ref()
-            .filter(|it| it.is_trusted && now - it.at <= self.shortest)
+            .filter(|it| it.is_trusted && step.now - it.at <= self.shortest + extra)
             .map(|it| it.at)
     }
 
@@ -149,7 +150,7 @@ impl Process {
         let Some(it) = self.suspicion(id) else { return Ok(()) };
         it.wait_max = it.wait_max.max(wait);
         it.deadline = (it.began_at + timeout.max(it.shortest)).max(it.not_before).min(it.deadline);
-        let is_stale = it.ping.is_some() && it.recent_ping(step.now).is_none();
+        let is_stale = it.ping.is_some() && it.recent_ping(wait, step).is_none();
         if is_stale && it.deadline <= step.now + it.lead(wait, step) {
             self.verify(id, true, step)
         } else {
@@ -171,7 +172,7 @@ impl Process {
             self.follow_verdict(id, wait, step);
             return Ok(true);
         }
-        let recent = self.suspicion(id).and_then(|it| it.recent_ping(step.now));
+        let recent = self.suspicion(id).and_then(|it| it.recent_ping(wait, step));
         let answer_by = recent.unwrap_or(step.now) + wait;
         if recent.is_none() {
             self.verify(id, true, step)?;

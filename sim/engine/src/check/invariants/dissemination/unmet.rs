@@ -62,6 +62,7 @@ impl Unmet {
     pub(super) fn joined(
         &mut self,
         [host, peer]: [NodeIndex; 2],
+        is_first_join: bool,
         is_returning: bool,
         stage: Stage<'_>,
     ) -> bool {
@@ -75,11 +76,13 @@ impl Unmet {
         let listed = Vec::from_iter(listed.map(|it| (it.id, it.status_ltime > 0)));
         let is_unmet = |id| self.by_host.get(&host).is_some_and(|it| it.contains(place(id, stage)));
         let has_unmet = listed.iter().any(|it| is_unmet(it.0));
+        let is_plain = self.plain_joins.range((host, 0)..=(host, u64::MAX)).next().is_some();
+        // A later join without replay may deliver the peer's events, and then it introduces none of the peer's members.
+        let introduces = is_first_join || !(is_plain || is_returning);
         let has_one_founder = listed.iter().filter(|it| !it.1).count() == 1;
-        for (id, _) in listed.into_iter().filter(|it| it.1 || has_one_founder) {
+        for (id, _) in listed.into_iter().filter(|it| introduces && (it.1 || has_one_founder)) {
             self.meet(host, id, stage);
         }
-        let is_plain = self.plain_joins.range((host, 0)..=(host, u64::MAX)).next().is_some();
         has_unmet
             && (is_plain || is_returning)
             && Correction::Strangers.holds(&scene.scenario.config.rules_of(stage.host(host)))
