@@ -151,7 +151,7 @@ fn a_seed_that_draws_no_fault_does_not_hide_the_convergence_of_the_others() {
 
 #[test]
 fn an_audit_draws_the_faults_of_each_seed() {
-    let fault = "fault=[{ at = '2s', for = '4s', pause = '*', cycle = { on = '1s', off = '1s', pick = 1 } }]";
+    let fault = "fault=[{ at = '2s', for = '4s', pause = 'host1..host2', cycle = { on = '1s', off = '1s', pick = 1 } }]";
     for audit in ["rules", "pairs", "why"] {
         let flags = ["audit", audit, "--count", "1", "--set", "draw_per_seed=true", "--set", fault];
         let output = sim(&folder("terminal-audit"), &flags);
