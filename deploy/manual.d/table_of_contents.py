@@ -6,6 +6,9 @@ from pathlib import Path
 
 from page_links import FRONT_PAGE, INTRODUCTION, place, targets
 
+# This section of the front page links into all parts of the book, so it is no part itself.
+JOBS = "Common jobs\n"
+
 
 def index_of(page: Path) -> Path:
     """The index that must link to a page: the nearest one above it, or else the front page."""
@@ -54,6 +57,8 @@ def summary(pages: dict[Path, str], sources: list[Path]) -> tuple[str, set[Path]
 
     lines = ["# Contents", "", f"[The manual]({place(FRONT_PAGE)})", "", f"[Introduction]({place(INTRODUCTION)})", ""]
     for number, section in enumerate(re.split(r"^## ", pages[FRONT_PAGE], flags=re.M)):
+        if section.startswith(JOBS):
+            continue
         part = list(entries(FRONT_PAGE, section, ""))
         if part and number > 0:
             lines += ["", f"# {section.splitlines()[0]}", ""]
