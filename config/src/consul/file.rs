@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::Value;
-use uwasa_catalog::fields::FieldError;
+use uwasa_catalog::fields::{FieldError, Fields, Style};
 
 use super::RawConfig;
 use super::decode::decode;
@@ -31,11 +31,37 @@ pub fn format_of(path: &Path) -> Option<&'static str> {
 /// # Errors
 /// What is wrong with it, and where.
 pub fn parse(text: &str, is_hcl: bool) -> Result<File, ParseError> {
-    let mut root = if is_hcl { syntax::hcl(text)? } else { syntax::json(text)? };
-    let repeated = syntax::join_repeated(&mut root, is_hcl).into_iter().take(SHOWN_MAX);
-    let repeated = repeated.map(|(key, at)| (key, Position::of(text, at))).collect();
+    let (root, repeated) = tree(text, is_hcl)?;
     let raw = decode(root.to_value()).map_err(|errors| locate(text, &root, errors))?;
     Ok(File { value: root.to_value(), raw, is_blank: text.trim().is_empty(), repeated })
+}
+
+/// Passes the top-level block `name` to `read`, and skips the rest of the file. Returns the keys that the file repeats, or
+/// `None` if it has no such block.
+///
+/// # Errors
+/// The syntax is invalid, or the block has a key that `read` rejects or does not take.
+#[doc(hidden)]
+pub fn parse_block(
+    text: &str,
+    is_hcl: bool,
+    name: &str,
+    read: impl FnOnce(&mut Fields),
+) -> Result<Option<Vec<(String, Position)>>, ParseError> {
+    let (root, repeated) = tree(text, is_hcl)?;
+    let mut fields = Fields::open(Style::File, "", root.to_value())
+        .map_err(|error| locate(text, &root, vec![error]))?;
+    let found = fields.inner(name, read);
+    fields.take_rest();
+    fields.close().map_err(|errors| locate(text, &root, errors))?;
+    Ok(found.map(|()| repeated))
+}
+
+/// The syntax tree with each key once, and the first keys that were set again.
+fn tree(text: &str, is_hcl: bool) -> Result<(Node, Vec<(String, Position)>), ParseError> {
+    let mut root = if is_hcl { syntax::hcl(text)? } else { syntax::json(text)? };
+    let repeated = syntax::join_repeated(&mut root, is_hcl).into_iter().take(SHOWN_MAX);
+    Ok((root, repeated.map(|(key, at)| (key, Position::of(text, at))).collect()))
 }
 
 /// Adds line and column to the errors that are shown.

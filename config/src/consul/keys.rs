@@ -95,6 +95,8 @@ keys! {
         "reporting", Block, ENTERPRISE;
         "cloud", Block, ENTERPRISE;
         "sentinel", Block, ENTERPRISE;
+        // `consul snapshot agent` reads it, and may share a configuration directory with the agent.
+        "snapshot_agent", Block, Moot;
         // `protection` refuses any but the default one.
         "partition", Text, Moot;
     }

@@ -3,6 +3,7 @@
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use uwasa_agent::go::flags;
+use uwasa_core::collections::Order as _;
 
 use super::api::Api;
 use super::error::{ArgumentError, CliError, UsageError};
@@ -81,11 +82,19 @@ impl Call {
                 "the agent at -http-addr handles this command locally",
             );
         }
-        if command.has("ca-file") && !self.api.is_https() {
+        // The snapshot agent knows the address only after it has read its configuration files.
+        if command.has("ca-file") && command.name != "snapshot agent" {
+            self.warn_unused_tls(&self.api);
+        }
+        Ok(())
+    }
+
+    /// Warns of the TLS flags if `api` does not use TLS.
+    pub(super) fn warn_unused_tls(&self, api: &Api) {
+        if !api.is_https() {
             let flags = ["ca-file", "ca-path", "client-cert", "client-key", "tls-server-name"];
             self.warn_unused(&flags, "the agent's address does not begin with https://");
         }
-        Ok(())
     }
 
     /// Warns of each of these flags that the command line has.
@@ -103,6 +112,15 @@ impl Call {
     /// All values of a flag.
     pub(super) fn list(&self, name: &str) -> Vec<&str> {
         self.matches.get_many::<String>(name).unwrap_or_default().map(String::as_str).collect()
+    }
+
+    /// The values of several flags, in the order of the command line.
+    pub(super) fn merged_lists(&self, names: &[&str]) -> Vec<String> {
+        let placed =
+            |name: &&str| self.matches.indices_of(name).into_iter().flatten().zip(self.list(name));
+        let mut values: Vec<_> = names.iter().flat_map(placed).collect();
+        values.order();
+        values.into_iter().map(|(_, value)| value.to_owned()).collect()
     }
 
     /// Pairs written `key=value`.

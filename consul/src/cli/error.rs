@@ -79,6 +79,8 @@ pub(super) enum CliError {
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
     #[error(transparent)]
+    SnapshotAgent(#[from] super::snapshot_agent::SnapshotAgentError),
+    #[error(transparent)]
     Certificate(#[from] CertificateError),
 }
 

@@ -14,7 +14,7 @@ use super::session::{self, Session};
 use super::{handler, say, warn};
 use crate::process::Input;
 use crate::process::signals::{self, Shutdown};
-use driver::Driver;
+pub(super) use driver::Driver;
 pub(super) use error::LockError;
 
 /// The status if the command failed and `-child-exit-code` is given.

@@ -27,6 +27,7 @@ mod operator;
 mod services;
 mod session;
 mod snapshot;
+mod snapshot_agent;
 mod table;
 mod text;
 mod tls;
@@ -130,6 +131,11 @@ fn run(command: &'static Command, args: &[String]) -> ExitCode {
     // The agent parses its own flags, which map to configuration keys.
     if command.name == "agent" {
         return service::run(|| daemon::run(args, |error| misused("agent", error)));
+    }
+    if command.name == snapshot_agent::NAME
+        && let Err(error) = snapshot_agent::refuse_unsupported_flags(args)
+    {
+        return fail(&error);
     }
     let result = Call::new(command, args).and_then(|call| (command.run)(&call));
     match result {

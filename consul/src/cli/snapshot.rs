@@ -18,7 +18,7 @@ use uwasa_catalog::store::{Snapshot, Store};
 use uwasa_platform::fs::{owner, set_owner};
 use uwasa_platform_runtime::files::restrict;
 
-use super::api::ApiError;
+use super::api::{Api, ApiError};
 use super::call::{Call, CommandResult};
 use super::error::{CliError, Context as _, QUERYING};
 use super::text::pairs;
@@ -74,7 +74,7 @@ fn directory(path: &Path) -> &Path {
 }
 
 /// A file for the download, which only its owner reads: beside the target if possible.
-fn spool(target: &Path) -> io::Result<NamedTempFile> {
+pub(super) fn spool(target: &Path) -> io::Result<NamedTempFile> {
     let beside = tempfile::Builder::new().prefix(".unverified-").tempfile_in(directory(target));
     beside.or_else(
         |error| if target.exists() { NamedTempFile::new() } else { Err(error.kind().into()) },
@@ -83,7 +83,7 @@ fn spool(target: &Path) -> io::Result<NamedTempFile> {
 
 /// Replaces the target with the download, and keeps its owner and mode. What cannot be replaced, such as a
 /// device or a mount point, is written to.
-fn install(mut spool: NamedTempFile, target: &Path) -> io::Result<()> {
+pub(super) fn install(mut spool: NamedTempFile, target: &Path) -> io::Result<()> {
     sync(spool.as_file())?;
     let is_like = |old: fs::Metadata| {
         old.is_file()
@@ -108,26 +108,30 @@ pub(super) fn download(
     create: impl FnOnce() -> io::Result<NamedTempFile>,
     unwritten: impl Fn(io::Error) -> SnapshotError,
 ) -> Result<NamedTempFile, CliError> {
+    call.api.runtime.block_on(fetch(&call.api, create, unwritten))
+}
+
+/// The asynchronous form of [`download`].
+pub(super) async fn fetch(
+    api: &Api,
+    create: impl FnOnce() -> io::Result<NamedTempFile>,
+    unwritten: impl Fn(io::Error) -> SnapshotError,
+) -> Result<NamedTempFile, CliError> {
     let context = "Error saving snapshot";
+    let request = api.transfer("GET", PATH, http_client::whole(Bytes::new()));
+    let mut body = request.await.context(context)?;
+    let mut spool = create().map_err(&unwritten)?;
     // A backup holds tokens.
-    let create = || create().and_then(|file| restrict(file.path(), 0o600).map(|()| file));
-    call.api.runtime.block_on(async {
-        let mut body = call
-            .api
-            .transfer("GET", PATH, http_client::whole(Bytes::new()))
-            .await
-            .context(context)?;
-        let mut spool = create().map_err(&unwritten)?;
-        while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(ApiError::Body).context(context)?;
-            spool
-                .as_file_mut()
-                .write_all(&frame.into_data().unwrap_or_default())
-                .map_err(&unwritten)?;
-        }
-        spool.rewind().map_err(&unwritten)?;
-        Ok(spool)
-    })
+    restrict(spool.path(), 0o600).map_err(&unwritten)?;
+    while let Some(frame) = body.frame().await {
+        let frame = frame.map_err(ApiError::Body).context(context)?;
+        spool
+            .as_file_mut()
+            .write_all(&frame.into_data().unwrap_or_default())
+            .map_err(&unwritten)?;
+    }
+    spool.rewind().map_err(&unwritten)?;
+    Ok(spool)
 }
 
 /// The state of a backup, in memory.

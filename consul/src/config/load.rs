@@ -1,9 +1,11 @@
 //! Loads the configuration from the command line and its files.
 
 use std::io;
+use std::path::Path;
 
 use serde_json::{Map, Value};
 use uwasa_agent::file::{ReadError, read_bytes};
+use uwasa_catalog::fields::Fields;
 use uwasa_config::consul::file::{self, File};
 use uwasa_config::files::{self, Select, Source, Unread};
 
@@ -105,6 +107,30 @@ pub(crate) fn services(
     Ok(found)
 }
 
+/// Passes the top-level block `name` of each file to `read`, and skips all other settings. Returns whether a file has the block.
+///
+/// # Errors
+/// A file cannot be read, or its block is invalid.
+pub(crate) fn read_blocks(
+    paths: &[String],
+    name: &str,
+    warnings: &mut Vec<Warning>,
+    mut read: impl FnMut(&mut Fields),
+) -> Result<bool, ConfigError> {
+    let mut is_found = false;
+    for Source { path, text, .. } in sources(paths, "") {
+        let Some(text) = readable(&path, text)? else { continue };
+        let is_hcl = file::format_of(&path) == Some("hcl");
+        let repeated = file::parse_block(&text, is_hcl, name, &mut read)
+            .map_err(|error| ConfigError::Parse { path: path.clone(), error })?;
+        is_found |= repeated.is_some();
+        for (key, position) in repeated.into_iter().flatten() {
+            warnings.push(Warning::RepeatedKey { path: path.clone(), key, position });
+        }
+    }
+    Ok(is_found)
+}
+
 fn read_all(paths: &[String], format: &str) -> Result<(RawConfig, Vec<Warning>), ConfigError> {
     let (mut raw, mut warnings) = (RawConfig::default(), Vec::new());
     for source in sources(paths, format) {
@@ -130,21 +156,9 @@ fn parse(
     format: &str,
     warnings: &mut Vec<Warning>,
 ) -> Result<Option<File>, ConfigError> {
-    let text = match text {
-        Ok(text) => text,
-        Err(Unread::Skipped) => {
-            warnings.push(Warning::SkippedFile(path));
-            return Ok(None);
-        }
-        Err(Unread::Open(error) | Unread::List(error)) => {
-            return Err(ConfigError::Open { path, error });
-        }
-        Err(Unread::Read(ReadError::Open(error) | ReadError::Read(error))) => {
-            return Err(ConfigError::Read { path, error });
-        }
-        Err(Unread::Encoding(reason)) => {
-            return Err(ConfigError::Read { path, error: io::Error::other(reason) });
-        }
+    let Some(text) = readable(&path, text)? else {
+        warnings.push(Warning::SkippedFile(path));
+        return Ok(None);
     };
     let is_hcl = format == "hcl" || format.is_empty() && file::format_of(&path) == Some("hcl");
     let file = file::parse(&text, is_hcl)
@@ -153,4 +167,23 @@ fn parse(
         warnings.push(Warning::RepeatedKey { path: path.clone(), key, position });
     }
     Ok(Some(file))
+}
+
+/// The text of a file, or `None` if the file is in a directory and is no configuration.
+fn readable(
+    path: &Path,
+    text: Result<String, Unread<ReadError>>,
+) -> Result<Option<String>, ConfigError> {
+    let path = path.to_owned();
+    match text {
+        Ok(text) => Ok(Some(text)),
+        Err(Unread::Skipped) => Ok(None),
+        Err(Unread::Open(error) | Unread::List(error)) => Err(ConfigError::Open { path, error }),
+        Err(Unread::Read(ReadError::Open(error) | ReadError::Read(error))) => {
+            Err(ConfigError::Read { path, error })
+        }
+        Err(Unread::Encoding(reason)) => {
+            Err(ConfigError::Read { path, error: io::Error::other(reason) })
+        }
+    }
 }

@@ -1,18 +1,20 @@
 //! Carries out the requests and timers of a [`Lock`].
 
 use futures_util::future::LocalBoxFuture;
-use uwasa_catalog::lock::{Event, Lane, Lock, Output, Reply, Settings};
+use uwasa_catalog::lock::{Event, Lane, Lock, MONITOR_RETRIES, Output, Reply, Settings};
 
-use crate::cli::api::ApiError;
+use crate::cli::api::{ApiError, path};
 use crate::cli::session::Session;
 
 type InFlight<'a> = Option<LocalBoxFuture<'a, Result<Reply, ApiError>>>;
 
-pub(super) struct Driver<'a> {
+pub(in crate::cli) struct Driver<'a> {
     session: &'a Session<'a>,
     lock: Lock<ApiError>,
     /// By lane.
     requests: [InFlight<'a>; 2],
+    /// For [`Driver::for_key`]: the path of the key that [`Lock`] names, and the path that takes its place.
+    renamed: Option<(String, String)>,
 }
 
 async fn reply(request: &mut InFlight<'_>) -> Result<Reply, ApiError> {
@@ -23,18 +25,35 @@ async fn reply(request: &mut InFlight<'_>) -> Result<Reply, ApiError> {
 }
 
 impl<'a> Driver<'a> {
-    pub(super) fn new(session: &'a Session<'a>, settings: Settings) -> Self {
+    pub(in crate::cli) fn new(session: &'a Session<'a>, settings: Settings) -> Self {
         let lock = Lock::new(settings, session.renewals(), session.now());
-        Self { session, lock, requests: [None, None] }
+        Self { session, lock, requests: [None, None], renamed: None }
+    }
+
+    /// A mutex on exactly `key`, without a timeout. [`Lock`] itself uses `KEY/.lock`, which a token for `key` may not write.
+    pub(in crate::cli) fn for_key(session: &'a Session<'a>, key: &str) -> Self {
+        let settings = Settings {
+            prefix: key.to_owned(),
+            holders: 1,
+            retries: MONITOR_RETRIES,
+            timeout: None,
+        };
+        let exact = path("/v1/kv/", key);
+        Self { renamed: Some((format!("{exact}/.lock"), exact)), ..Self::new(session, settings) }
     }
 
     /// Runs until the next event. Nothing is lost if the future is dropped.
-    pub(super) async fn next(&mut self) -> Event<ApiError> {
+    pub(in crate::cli) async fn next(&mut self) -> Event<ApiError> {
         let session = self.session;
         loop {
             while let Some(output) = self.lock.next_output() {
                 match output {
-                    Output::Send(lane, request) => {
+                    Output::Send(lane, mut request) => {
+                        if let Some((named, exact)) = &self.renamed
+                            && request.path == *named
+                        {
+                            request.path.clone_from(exact);
+                        }
                         self.requests[lane as usize] = Some(Box::pin(session.send(request)));
                     }
                     Output::Cancel => self.requests = [None, None],
@@ -55,7 +74,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Releases the lock and destroys the session. Returns whether that ended in time.
-    pub(super) async fn release(mut self) -> bool {
+    pub(in crate::cli) async fn release(mut self) -> bool {
         self.lock.release(self.session.now());
         matches!(self.next().await, Event::Released)
     }

@@ -2,9 +2,9 @@
 
 use super::Kind::{Duration, List, Number, Switch, Text};
 use super::{Command, Flag, command, local};
-use crate::cli::{claim_clients, data_dir, migrate, operator, snapshot, top};
+use crate::cli::{claim_clients, data_dir, migrate, operator, snapshot, snapshot_agent, top};
 
-pub(super) static COMMANDS: [Command; 18] = [
+pub(super) static COMMANDS: [Command; 19] = [
     command(
         "migrate check",
         "[FILE…]",
@@ -121,6 +121,64 @@ pub(super) static COMMANDS: [Command; 18] = [
         "Compares the states of the servers; exits with 2 if they differ",
         &[],
         operator::verify,
+    ),
+    command(
+        snapshot_agent::NAME,
+        "",
+        "Saves, verifies and prunes snapshots on a schedule",
+        &[
+            Flag(
+                "config-file",
+                List,
+                "A JSON or HCL file with a snapshot_agent block; may be given many times",
+            ),
+            Flag("config-dir", List, "A directory of such files; may be given many times"),
+            Flag(
+                "interval",
+                Duration,
+                "The time between snapshots, counted from midnight UTC; 0 saves once and exits: 1h",
+            ),
+            Flag("retain", Number, "The number of snapshots to keep; 0 keeps all: 30"),
+            Flag(
+                "local-path",
+                Text(""),
+                "The directory for the snapshots; else the working directory",
+            ),
+            Flag(
+                "copy-command",
+                Text(""),
+                "A shell command that copies each snapshot off-site; the path is in CONSUL_SNAPSHOT_FILE",
+            ),
+            Flag(
+                "lock-key",
+                Text(""),
+                "The KV key whose lock decides which daemon saves: consul-snapshot/lock",
+            ),
+            Flag(
+                "max-failures",
+                Number,
+                "Failures in a row after which the daemon releases the lock: 3",
+            ),
+            Flag(
+                "service",
+                Text(""),
+                "The service under which the daemon registers its checks: consul-snapshot",
+            ),
+            Flag(
+                "deregister-after",
+                Duration,
+                "How long the service of a dead daemon stays registered; 0 means for ever: 72h",
+            ),
+            Flag(
+                "local-scratch-path",
+                Text(""),
+                "Has no effect: a snapshot is verified in -local-path",
+            ),
+            Flag("log-level", Text(""), "trace, debug, info, warn or err; by default info"),
+            Flag("syslog", Switch, "Also logs to syslog"),
+            Flag("syslog-facility", Text(""), "The facility for -syslog: LOCAL0"),
+        ],
+        snapshot_agent::run,
     ),
     local(command(
         "snapshot inspect",

@@ -26,6 +26,7 @@ mod registrations;
 mod scripts;
 mod service;
 mod sessions;
+mod snapshot_agent;
 mod tls;
 mod why;
 

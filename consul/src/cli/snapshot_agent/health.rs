@@ -1,0 +1,103 @@
+//! The daemon's service and its two TTL checks.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::settings::Settings;
+use crate::cli::api::{Api, ApiError, id_path};
+
+const ALIVE: &str = "Consul Snapshot Agent Alive";
+const SAVING: &str = "Consul Snapshot Agent Saving Snapshots";
+/// Both checks have this TTL, whatever the interval is, so that a killed daemon soon stops reporting success.
+const TTL: &str = "30s";
+/// The time between reports, and the timeout of each.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The status and the output of the check [`SAVING`].
+pub(super) type Saving = (&'static str, String);
+
+pub(super) struct Health<'a> {
+    api: &'a Api,
+    settings: &'a Settings,
+    /// The service's ID. It is random, because several daemons may use one agent.
+    id: String,
+    /// `None` on a standby, which has no such check.
+    pub(super) saving: watch::Sender<Option<Saving>>,
+}
+
+impl<'a> Health<'a> {
+    pub(super) fn new(api: &'a Api, settings: &'a Settings) -> Self {
+        let id = format!("{}:{}", settings.service, crate::rng::id());
+        Self { api, settings, id, saving: watch::Sender::new(None) }
+    }
+
+    fn check_id(&self, suffix: &str) -> String {
+        format!("{}:{suffix}", self.id)
+    }
+
+    /// Registers the service with the checks of a standby, or with those of the lock's holder.
+    pub(super) async fn register(&self, saving: Option<&Saving>) -> Result<(), ApiError> {
+        let check = |suffix, name, status| json!({"CheckID": self.check_id(suffix), "Name": name, "TTL": TTL, "Status": status});
+        let mut checks = vec![check("alive", ALIVE, "passing")];
+        if self.settings.deregister_after > 0 {
+            checks[0]["DeregisterCriticalServiceAfter"] =
+                format!("{}ns", self.settings.deregister_after).into();
+        }
+        checks.extend(saving.map(|(status, _)| check("saving", SAVING, status)));
+        let service = json!({"ID": self.id, "Name": self.settings.service, "Checks": checks});
+        let params = [("replace-existing-checks", "true")];
+        let body = service.to_string().into();
+        self.api.request("PUT", "/v1/agent/service/register", &params, body).await.map(drop)
+    }
+
+    async fn update(&self, suffix: &str, status: &str, output: &str) -> Result<(), ApiError> {
+        let path = id_path("/v1/agent/check/update/", &self.check_id(suffix));
+        let report: Value = json!({"Status": status, "Output": output});
+        self.api.request("PUT", &path, &[], report.to_string().into()).await.map(drop)
+    }
+
+    /// Reports both checks regularly, and at once when [`Self::saving`] changes.
+    pub(super) async fn keep(&self) -> Infallible {
+        let mut changes = self.saving.subscribe();
+        // Whether the agent has the second check. After a failure this is unknown: the agent may have lost the service.
+        let mut has_saving = Some(false);
+        loop {
+            let saving = changes.borrow_and_update().clone();
+            let report = async {
+                if has_saving != Some(saving.is_some()) {
+                    self.register(saving.as_ref()).await?;
+                }
+                if let Some((status, output)) = &saving {
+                    self.update("saving", status, output).await?;
+                }
+                self.update("alive", "passing", "").await
+            };
+            let result = timeout(REPORT_INTERVAL, report).await;
+            has_saving = matches!(result, Ok(Ok(()))).then_some(saving.is_some());
+            match result {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => {
+                    warn!(target: "agent", "Cannot update the health checks: {error}")
+                }
+                Err(_) => {
+                    warn!(target: "agent", "Cannot update the health checks: the agent does not answer")
+                }
+            }
+            let _ = timeout(REPORT_INTERVAL, changes.changed()).await;
+        }
+    }
+
+    pub(super) async fn deregister(&self) {
+        let path = id_path("/v1/agent/service/deregister/", &self.id);
+        let request = self.api.request("PUT", &path, &[], Bytes::new());
+        if !matches!(timeout(REPORT_INTERVAL, request).await, Ok(Ok(_))) {
+            warn!(target: "agent", "The service is still registered: remove it with consul services deregister -id={}", self.id);
+        }
+    }
+}

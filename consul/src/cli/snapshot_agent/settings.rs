@@ -1,0 +1,234 @@
+//! The settings of the snapshot agent. Flags override the `snapshot_agent` blocks, and those override the environment.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use tracing::Level;
+use uwasa_agent::log::parse_level;
+use uwasa_catalog::fields::Fields;
+use uwasa_config::consul::declare::Type::{self, Duration, Number, Switch, Text};
+use uwasa_core::duration;
+use uwasa_core::time::SECOND;
+
+use super::SnapshotAgentError;
+use crate::cli::api::{Api, SetupError};
+use crate::cli::call::Call;
+use crate::cli::{session, warn};
+use crate::config::read_blocks;
+
+const HOUR: u64 = 3_600 * SECOND;
+
+/// Each setting with its inner block, its key, its flag and its type.
+const KEYS: [(&str, &str, &str, Type); 22] = [
+    ("", "http_addr", "http-addr", Text),
+    ("", "token", "token", Text),
+    ("", "token_file", "token-file", Text),
+    ("", "datacenter", "datacenter", Text),
+    ("", "ca_file", "ca-file", Text),
+    ("", "ca_path", "ca-path", Text),
+    ("", "cert_file", "client-cert", Text),
+    ("", "key_file", "client-key", Text),
+    ("", "tls_server_name", "tls-server-name", Text),
+    ("log", "level", "log-level", Text),
+    ("log", "enable_syslog", "syslog", Switch),
+    ("log", "syslog_facility", "syslog-facility", Text),
+    ("snapshot", "interval", "interval", Duration),
+    ("snapshot", "retain", "retain", Number),
+    ("snapshot", "stale", "stale", Switch),
+    ("snapshot", "lock_key", "lock-key", Text),
+    ("snapshot", "max_failures", "max-failures", Number),
+    ("snapshot", "service", "service", Text),
+    ("snapshot", "deregister_after", "deregister-after", Duration),
+    ("snapshot", "local_scratch_path", "local-scratch-path", Text),
+    ("snapshot", "copy_command", "copy-command", Text),
+    ("local_storage", "path", "local-path", Text),
+];
+
+const NO_CLOUD: &str = "is not supported: save to -local-path, and upload with -copy-command";
+const NO_LOGIN: &str = "is not supported: run consul login, and name its token with -token-file";
+
+/// Consul's features that are refused: the prefix of their flags, their block, the key that switches them on, and the reason.
+/// Consul's sample configuration has all these blocks with that key empty.
+const UNSUPPORTED: [(&str, &str, &str, &str); 4] = [
+    ("aws-", "aws_storage", "s3_bucket", NO_CLOUD),
+    ("azure-blob-", "azure_blob_storage", "container_name", NO_CLOUD),
+    ("gcs-", "google_storage", "bucket", NO_CLOUD),
+    ("login-", "login", "auth_method", NO_LOGIN),
+];
+
+/// Gives the reason for a flag of [`UNSUPPORTED`], which the parser would only call undefined.
+///
+/// # Errors
+/// The command line has such a flag.
+pub(in crate::cli) fn refuse_unsupported_flags(args: &[String]) -> Result<(), SnapshotAgentError> {
+    for arg in args.iter().filter(|arg| arg.starts_with('-')) {
+        // The value is left out, because it may be a secret.
+        let flag = arg.trim_start_matches('-').split('=').next().unwrap_or_default();
+        if let Some(&(.., reason)) = UNSUPPORTED.iter().find(|it| flag.starts_with(it.0)) {
+            return Err(SnapshotAgentError::Unsupported { flag: flag.to_owned(), reason });
+        }
+    }
+    Ok(())
+}
+
+/// Validated settings. Durations are in nanoseconds.
+pub(super) struct Settings {
+    /// Zero asks for a single run.
+    pub(super) interval: u64,
+    pub(super) retain: usize,
+    pub(super) directory: PathBuf,
+    pub(super) copy_command: Option<String>,
+    pub(super) lock_key: String,
+    pub(super) max_failures: u32,
+    pub(super) service: String,
+    pub(super) deregister_after: u64,
+    pub(super) log_level: Level,
+    /// `None` if syslog is off.
+    pub(super) syslog_facility: Option<String>,
+}
+
+/// The merged values of files and flags, by the name of the flag.
+#[derive(Default)]
+pub(super) struct Given {
+    /// A switch that is on has the text `true`. An empty text counts as unset.
+    texts: BTreeMap<&'static str, String>,
+    numbers: BTreeMap<&'static str, i64>,
+}
+
+impl Given {
+    pub(super) fn read(call: &Call) -> Result<Self, SnapshotAgentError> {
+        let (mut given, mut warnings) = (Self::default(), Vec::new());
+        let paths = call.merged_lists(&["config-file", "config-dir"]);
+        let read = |fields: &mut Fields| given.merge_block(fields);
+        if !read_blocks(&paths, "snapshot_agent", &mut warnings, read)? && !paths.is_empty() {
+            return Err(SnapshotAgentError::NoBlock(paths.join(", ")));
+        }
+        warnings.iter().for_each(warn);
+        if call.has("token-file") {
+            // The client prefers a token to a token file, but a flag must override the block.
+            given.texts.remove("token");
+        }
+        for (_, _, flag, kind) in KEYS.into_iter().filter(|it| call.has(it.2)) {
+            match kind {
+                Text => drop(given.texts.insert(flag, call.text(flag).to_owned())),
+                Switch => drop(given.texts.insert(flag, switch_text(call.is(flag)))),
+                _ => given.numbers.extend(call.number(flag).map(|it| (flag, it))),
+            }
+        }
+        Ok(given)
+    }
+
+    fn merge_block(&mut self, fields: &mut Fields) {
+        self.merge_keys(fields, "");
+        for block in ["log", "snapshot", "local_storage"] {
+            fields.inner(block, |fields| self.merge_keys(fields, block));
+        }
+        fields.take("license_path");
+        for (_, block, key, reason) in UNSUPPORTED {
+            fields.inner(block, |fields| {
+                if !fields.text_or_empty(key).is_empty() {
+                    fields.wrong(key, reason);
+                }
+                fields.take_rest();
+            });
+        }
+        if fields.take("backup_destinations").is_some() {
+            fields.wrong("backup_destinations", NO_CLOUD);
+        }
+    }
+
+    fn merge_keys(&mut self, fields: &mut Fields, block: &str) {
+        for (_, key, flag, kind) in KEYS.into_iter().filter(|it| it.0 == block) {
+            match kind {
+                Text => self
+                    .texts
+                    .extend(fields.text(key).filter(|it| !it.is_empty()).map(|it| (flag, it))),
+                Switch => self.texts.extend(fields.boolean(key).map(|it| (flag, switch_text(it)))),
+                Number => self.numbers.extend(fields.integer(key).map(|it| (flag, it))),
+                _ => self.numbers.extend(fields.duration(key).map(|it| (flag, it))),
+            }
+        }
+    }
+
+    fn text(&self, flag: &str) -> Option<&str> {
+        self.texts.get(flag).map(String::as_str).filter(|text| !text.is_empty())
+    }
+
+    /// A number or a duration, which must fit `T` and pass `is_valid`.
+    fn number<T: TryFrom<i64>>(
+        &self,
+        flag: &str,
+        default: T,
+        is_valid: impl Fn(&T) -> bool,
+        remedy: &'static str,
+    ) -> Result<T, SnapshotAgentError> {
+        let Some(&number) = self.numbers.get(flag) else { return Ok(default) };
+        let is_duration = KEYS.iter().any(|it| it.2 == flag && it.3 == Duration);
+        let shown = if is_duration { duration::format(number) } else { number.to_string() };
+        T::try_from(number).ok().filter(is_valid).ok_or_else(|| invalid(flag, shown, remedy))
+    }
+
+    pub(super) fn settings(&self) -> Result<Settings, SnapshotAgentError> {
+        let text = |flag, default| self.text(flag).unwrap_or(default);
+        let level = text("log-level", "info");
+        let log_level =
+            parse_level(if level.eq_ignore_ascii_case("error") { "err" } else { level })
+                .ok_or_else(|| {
+                    invalid(
+                        "log-level",
+                        format!("{level:?}"),
+                        "use trace, debug, info, warn or err",
+                    )
+                })?;
+        let key = text("lock-key", "consul-snapshot/lock");
+        let lock_key = session::prefix(key);
+        if lock_key.is_empty() {
+            return Err(invalid(
+                "lock-key",
+                format!("{key:?}"),
+                "name a key, such as backups/lock",
+            ));
+        }
+        let is_interval = |it: &u64| *it == 0 || *it >= SECOND;
+        Ok(Settings {
+            interval: self.number(
+                "interval",
+                HOUR,
+                is_interval,
+                "use 1s or more, or 0 to save once",
+            )?,
+            retain: self.number("retain", 30, |_| true, "use 1 or more, or 0 to keep all")?,
+            directory: text("local-path", ".").into(),
+            copy_command: self.text("copy-command").map(str::to_owned),
+            lock_key,
+            max_failures: self.number("max-failures", 3, |it| *it > 0, "use 1 or more")?,
+            service: text("service", "consul-snapshot").to_owned(),
+            deregister_after: self.number(
+                "deregister-after",
+                72 * HOUR,
+                |_| true,
+                "use a positive duration, or 0 for never",
+            )?,
+            log_level,
+            syslog_facility: self
+                .text("syslog")
+                .map(|_| text("syslog-facility", "LOCAL0").to_owned()),
+        })
+    }
+
+    /// An API client with these settings, except for the flags in `without`.
+    pub(super) fn api(&self, without: &[&str]) -> Result<Api, SetupError> {
+        Api::new(|flag| self.text(flag).filter(|_| !without.contains(&flag)).map(str::to_owned))
+    }
+}
+
+fn switch_text(is_on: bool) -> String {
+    if is_on { "true".to_owned() } else { String::new() }
+}
+
+/// Names both the flag and the key, since the value may come from either.
+fn invalid(flag: &str, value: String, remedy: &'static str) -> SnapshotAgentError {
+    let key = KEYS.iter().find(|it| it.2 == flag).map(|(block, key, ..)| format!("{block}.{key}"));
+    let setting = format!("-{flag} ({})", key.unwrap_or_default());
+    SnapshotAgentError::Value { setting, value, remedy }
+}

@@ -1,0 +1,212 @@
+//! `consul snapshot agent`. Its schedule and its pruning rules have unit tests without a clock.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use uwasa_testkit::process::{Process, Signal};
+use uwasa_testkit::wait::wait_for;
+
+use super::{command, dev};
+use crate::support::agent::{Agent, program};
+
+const ALIVE: &str = "Consul Snapshot Agent Alive";
+const SAVING: &str = "Consul Snapshot Agent Saving Snapshots";
+const LOCK: &str = "/v1/kv/consul-snapshot/lock";
+/// The first such interval lasts from 1970 to 2198, so no test crosses its end.
+const ENDLESS: &str = "-interval=2000000h";
+const OLD: &str = "consul-1500000000000000000.snap";
+
+fn start(agent: &Agent, token: &str, flags: &[&str]) -> Process {
+    let mut command = Command::new(program());
+    command.args(["snapshot", "agent"]).args(flags).current_dir(agent.dir.path());
+    command.env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.ip)).env("CONSUL_HTTP_TOKEN", token);
+    Process::start(command.env("SHELL", "/bin/sh"))
+}
+
+fn stop(daemon: &Process) {
+    daemon.signal(Signal::SIGTERM);
+    assert!(daemon.wait().success(), "{}", daemon.stderr());
+}
+
+fn once(agent: &Agent, flags: &[&str]) -> (Option<i32>, String) {
+    command(agent, &[&["snapshot", "agent", "-interval=0"], flags].concat())
+}
+
+fn write(agent: &Agent, name: &str, text: &str) {
+    let path = agent.dir.path().join(name);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, text).unwrap();
+}
+
+/// The sorted names of the files in a directory, without the record of the last copy.
+fn files(agent: &Agent, directory: &str) -> Vec<String> {
+    let entries = fs::read_dir(agent.dir.path().join(directory)).into_iter().flatten();
+    let names: std::collections::BTreeSet<_> =
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    names.into_iter().filter(|name| name != ".last-copied").collect()
+}
+
+/// The number of checks with this name and status.
+fn checks(agent: &Agent, name: &str, status: &str) -> usize {
+    let all = agent.get("/v1/health/checks/consul-snapshot");
+    let all = all.as_array().into_iter().flatten();
+    all.filter(|check| check["Name"] == name && check["Status"] == status).count()
+}
+
+#[test]
+fn a_single_run_shares_its_configuration_with_the_agent_and_prunes_only_its_own_files() {
+    let agent = dev(&json!({}));
+    write(&agent, "conf/agent.hcl", "data_dir = \"data\"\nbind_addr = \"127.0.0.1\"");
+    let block = json!({
+        "token": "", "license_path": "", "login": {"auth_method": "", "meta": {}},
+        "snapshot": {"retain": 9, "service": "backups"}, "local_storage": {"path": "saved"},
+        "aws_storage": {"s3_bucket": "", "s3_key_prefix": "consul-snapshot", "s3_enable_kms": false},
+    });
+    write(&agent, "conf/backups.json", &json!({"snapshot_agent": block}).to_string());
+    write(&agent, "later.hcl", "snapshot_agent { snapshot { retain = 2 } }");
+    let (status, text) = command(&agent, &["validate", "conf"]);
+    assert!(status == Some(0) && !text.contains("snapshot_agent"), "{text}");
+
+    write(&agent, &format!("saved/{OLD}"), "");
+    write(&agent, "saved/consul-20270104.snap", "the operator's own");
+    for _ in 0..2 {
+        let (status, text) = once(&agent, &["-config-dir=conf", "-config-file=later.hcl"]);
+        assert!(status == Some(0) && text.contains("Saved snapshot"), "{text}");
+    }
+    let names = files(&agent, "saved");
+    assert_eq!(names.len(), 3, "{names:?}");
+    for name in names.iter().filter(|name| *name != "consul-20270104.snap") {
+        assert_eq!(command(&agent, &["snapshot", "inspect", &format!("saved/{name}")]).0, Some(0));
+    }
+    assert_eq!(once(&agent, &["-retain=1", "-config-dir=conf"]).0, Some(0));
+    assert_eq!(files(&agent, "saved").len(), 2, "a flag overrides the files");
+    assert_eq!(agent.get("/v1/catalog/services"), json!({"consul": []}));
+}
+
+#[test]
+fn only_the_holder_of_the_lock_saves_and_the_documented_rights_suffice() {
+    let root = "00000000-0000-4000-8000-000000000007";
+    let acl = json!({"enabled": true, "default_policy": "deny", "tokens": {"master": root, "agent": root}});
+    let mut agent = Agent::new(&json!({"acl": acl}), true);
+    agent.token = root;
+    agent.start().ready();
+    let rules = r#"acl = "write"
+        key "consul-snapshot/lock" { policy = "write" }
+        session "golden" { policy = "write" }
+        service "consul-snapshot" { policy = "write" }"#;
+    agent.put("/v1/acl/policy", &json!({"Name": "backups", "Rules": rules}));
+    let token = agent.put("/v1/acl/token", &json!({"Policies": [{"Name": "backups"}]})).json();
+    let token = token["SecretID"].as_str().unwrap();
+
+    let anonymous = start(&agent, "", &[]);
+    assert_eq!(anonymous.wait().code(), Some(1));
+    wait_for("the refusal is named", || anonymous.stderr().contains("Permission denied"));
+
+    let first = start(&agent, token, &[ENDLESS, "-local-path=a", "-stale", "-datacenter=dc1"]);
+    first.wait_for_stdout("Saved snapshot");
+    let second = start(&agent, token, &[ENDLESS, "-local-path=b"]);
+    wait_for("both daemons have their checks", || {
+        (checks(&agent, ALIVE, "passing"), checks(&agent, SAVING, "passing")) == (2, 1)
+    });
+    assert!(agent.get(LOCK)[0]["Session"].is_string());
+    assert_eq!((files(&agent, "a").len(), files(&agent, "b").len()), (1, 0));
+    stop(&first);
+    second.wait_for_stdout("Saved snapshot");
+    stop(&second);
+    assert_eq!((agent.get(LOCK), agent.get("/v1/agent/services")), (Value::Null, json!({})));
+}
+
+#[test]
+fn restarts_add_no_backup_and_repeat_only_a_failed_copy() {
+    let agent = dev(&json!({}));
+    let copy = r#"-copy-command=echo >> attempts; cp "$CONSUL_SNAPSHOT_FILE" remote/"#;
+    let run_until = |line: &str| {
+        let daemon = start(&agent, "", &[ENDLESS, "-local-path=a", copy]);
+        daemon.wait_for_stdout(line);
+        stop(&daemon);
+    };
+    let attempts = || fs::read(agent.dir.path().join("attempts")).unwrap().len();
+    run_until("The copy command failed: exit status 1");
+    fs::create_dir(agent.dir.path().join("remote")).unwrap();
+    run_until("Copied snapshot");
+    let before = attempts();
+    run_until("already has snapshot");
+    assert_eq!(attempts(), before);
+    assert_eq!(files(&agent, "a").len(), 1);
+    assert_eq!(files(&agent, "remote"), files(&agent, "a"));
+}
+
+#[test]
+fn a_failing_copy_turns_the_check_critical_and_three_failures_release_the_lock() {
+    let agent = dev(&json!({}));
+    let failing = start(&agent, "", &["-interval=1s", "-local-path=a", "-copy-command=exit 3"]);
+    wait_for("the check is critical", || checks(&agent, SAVING, "critical") == 1);
+    let standby = start(&agent, "", &[ENDLESS, "-local-path=b"]);
+    failing.wait_for_stdout("Giving up leadership after 3 failures");
+    standby.wait_for_stdout("Saved snapshot");
+}
+
+#[test]
+fn a_copy_that_outlasts_the_interval_fails() {
+    let agent = dev(&json!({}));
+    let daemon = start(&agent, "", &["-interval=1s", "-copy-command=sleep 300"]);
+    daemon.wait_for_stdout("ran longer than the interval");
+    stop(&daemon);
+}
+
+#[test]
+fn a_lost_lock_stops_the_copy_command() {
+    let agent = dev(&json!({}));
+    let copy = "-copy-command=trap 'echo > stopped; exit' TERM; echo > began; sleep 300 & wait";
+    let daemon = start(&agent, "", &[ENDLESS, copy]);
+    wait_for("the copy begins", || agent.dir.path().join("began").exists());
+    agent.send("DELETE", LOCK, &Value::Null);
+    daemon.wait_for_stdout("Lost leadership");
+    wait_for("the copy is stopped", || agent.dir.path().join("stopped").exists());
+}
+
+#[test]
+fn a_download_that_fails_verification_is_not_kept_and_prunes_nothing() {
+    let agent = Agent::new(&json!({}), true);
+    write(&agent, &format!("saved/{OLD}"), "");
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("-http-addr={}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\ngarbage").unwrap();
+    });
+    let (status, text) = once(&agent, &[&address, "-local-path=saved", "-retain=1"]);
+    assert!(status == Some(1) && text.contains("Error verifying snapshot"), "{text}");
+    assert_eq!(files(&agent, "saved"), [OLD]);
+}
+
+#[test]
+fn settings_that_cannot_work_stop_the_start() {
+    let agent = dev(&json!({}));
+    agent.write("/v1/kv/taken", "data");
+    write(&agent, "cloud.hcl", r#"snapshot_agent { google_storage { bucket = "b" } }"#);
+    write(&agent, "login.hcl", r#"snapshot_agent { login { auth_method = "k8s" } }"#);
+    write(&agent, "typo.hcl", "snapshot_agent {\n  snapshot { retian = 2 }\n}");
+    for (flag, message) in [
+        ("-aws-s3-bucket=b", "upload with -copy-command"),
+        ("-config-file=cloud.hcl", "upload with -copy-command"),
+        ("-config-file=login.hcl", "run consul login"),
+        ("-config-file=typo.hcl", "snapshot_agent.snapshot.retian (line 2, column 14)"),
+        ("-config-file=agent.json", "has a snapshot_agent block"),
+        ("-interval=-1h", "-interval (snapshot.interval) cannot be -1h"),
+        ("-retain=-1", "-retain (snapshot.retain) cannot be -1"),
+        ("-max-failures=0", "cannot be 0"),
+        ("-local-path=agent.json/below", "Cannot use agent.json/below"),
+        ("-datacenter=dc2", "save once with -interval=0"),
+        ("-lock-key=taken", "is not a lock"),
+    ] {
+        let (status, text) = command(&agent, &["snapshot", "agent", flag]);
+        assert!(status == Some(1) && text.contains(message), "{flag}: {text}");
+    }
+    assert_eq!(command(&agent, &["kv", "get", "taken"]).1, "data\n");
+    assert_eq!(agent.get("/v1/agent/services"), json!({}));
+}
