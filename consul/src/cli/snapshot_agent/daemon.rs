@@ -125,7 +125,8 @@ impl Daemon<'_> {
                 error!(target: "agent", "Cannot acquire the lock {key}: {error}");
                 return Ok(());
             }
-            _ => info!(target: "agent", "Obtained leadership"),
+            Event::Acquired => info!(target: "agent", "Obtained leadership"),
+            Event::Lost(_) | Event::Released | Event::ReleaseTimedOut => return Ok(()),
         }
         if saving.borrow().is_none() {
             saving.send_replace(Some(("warning", "The first backup is under way".to_owned())));

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use tracing::Level;
 use uwasa_agent::log::parse_level;
 use uwasa_catalog::fields::Fields;
-use uwasa_config::consul::declare::Type::{self, Duration, Number, Switch, Text};
 use uwasa_core::duration;
 use uwasa_core::time::SECOND;
 
@@ -15,8 +14,17 @@ use crate::cli::api::{Api, SetupError};
 use crate::cli::call::Call;
 use crate::cli::{session, warn};
 use crate::config::read_blocks;
+use Type::{Duration, Number, Switch, Text};
 
 const HOUR: u64 = 3_600 * SECOND;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Type {
+    Text,
+    Switch,
+    Number,
+    Duration,
+}
 
 /// Each setting with its inner block, its key, its flag and its type.
 const KEYS: [(&str, &str, &str, Type); 22] = [
@@ -112,7 +120,7 @@ impl Given {
             match kind {
                 Text => drop(given.texts.insert(flag, call.text(flag).to_owned())),
                 Switch => drop(given.texts.insert(flag, switch_text(call.is(flag)))),
-                _ => given.numbers.extend(call.number(flag).map(|it| (flag, it))),
+                Number | Duration => given.numbers.extend(call.number(flag).map(|it| (flag, it))),
             }
         }
         Ok(given)
@@ -145,7 +153,7 @@ impl Given {
                     .extend(fields.text(key).filter(|it| !it.is_empty()).map(|it| (flag, it))),
                 Switch => self.texts.extend(fields.boolean(key).map(|it| (flag, switch_text(it)))),
                 Number => self.numbers.extend(fields.integer(key).map(|it| (flag, it))),
-                _ => self.numbers.extend(fields.duration(key).map(|it| (flag, it))),
+                Duration => self.numbers.extend(fields.duration(key).map(|it| (flag, it))),
             }
         }
     }
