@@ -273,6 +273,17 @@ fn unpack(
     Ok(Contents { meta: serde_json::from_slice(&meta)?, inventory, servers })
 }
 
+/// `meta.json` alone, which comes first in every backup. No checksum is verified, so the cost does not grow with the state.
+///
+/// # Errors
+/// The file does not begin as a backup does.
+pub(crate) fn read_meta(input: impl Read) -> Result<Value, ArchiveError> {
+    let mut tar = tar::Archive::new(Members::new(input));
+    let first = tar.entries()?.raw(true).next().transpose()?;
+    let meta = first.filter(|entry| *entry.path_bytes() == *META.as_bytes());
+    Ok(serde_json::from_reader(meta.ok_or(ArchiveError::Missing(META))?.take(SMALL_MAX))?)
+}
+
 fn read_state(
     file: impl Read,
     sink: &mut dyn FnMut(Snapshot) -> bool,

@@ -83,7 +83,7 @@ pub(super) fn spool(target: &Path) -> io::Result<NamedTempFile> {
 
 /// Replaces the target with the download, and keeps its owner and mode. What cannot be replaced, such as a
 /// device or a mount point, is written to.
-pub(super) fn install(mut spool: NamedTempFile, target: &Path) -> io::Result<()> {
+fn install(mut spool: NamedTempFile, target: &Path) -> io::Result<()> {
     sync(spool.as_file())?;
     let is_like = |old: fs::Metadata| {
         old.is_file()

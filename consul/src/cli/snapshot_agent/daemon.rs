@@ -1,5 +1,6 @@
 //! The daemon: contends for the lock, and makes one backup in each interval while it holds the lock.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
@@ -8,14 +9,16 @@ use uwasa_catalog::lock::{Error, Event};
 use uwasa_platform_runtime::service::{self, State};
 
 use super::backups::{Backups, now};
-use super::health::Health;
+use super::health::{Health, Saving};
 use super::settings::Settings;
 use super::{SnapshotAgentError, schedule, until};
 use crate::cli::api::{Api, ApiError};
 use crate::cli::error::CliError;
 use crate::cli::lock::Driver;
 use crate::cli::session::Session;
+use crate::http_client;
 use crate::process::signals::Shutdown;
+use crate::tls::TlsError;
 
 /// The pause before the daemon tries again to reach its agent or to get the lock. A standby takes a released lock within it.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -31,13 +34,9 @@ struct Daemon<'a> {
     failures: u32,
 }
 
-/// Runs until a signal ends it. `datacenter` is the one that the operator has named, if any.
-pub(super) async fn run(
-    api: &Api,
-    datacenter: Option<&str>,
-    backups: &Backups<'_>,
-    settings: &Settings,
-) -> Result<(), CliError> {
+/// Runs until a signal ends it. `api` makes consistent reads in the local datacenter.
+pub(super) async fn run(api: &Api, backups: &Backups<'_>) -> Result<(), CliError> {
+    let (settings, datacenter) = (backups.settings, backups.api.datacenter());
     let mut shutdown = Shutdown::listen()?;
     let health = &Health::new(api, settings);
     let mut daemon = Daemon { api, backups, settings, health, failures: 0 };
@@ -51,6 +50,17 @@ pub(super) async fn run(
     };
     health.deregister().await;
     Ok(result?)
+}
+
+/// Whether the settings cause this error, so that waiting for the agent would not help.
+fn is_refusal(error: &ApiError) -> bool {
+    if let ApiError::Send { error, .. } = error
+        && let http_client::Error::Tls(error) = &**error
+    {
+        // An agent that stops during the handshake causes another kind of error than a wrong certificate.
+        return !matches!(error, TlsError::Handshake { error, .. } if error.kind() != ErrorKind::InvalidData);
+    }
+    matches!(error, ApiError::Status(it) if matches!(it.status, 400 | 403))
 }
 
 impl Daemon<'_> {
@@ -69,8 +79,7 @@ impl Daemon<'_> {
             };
             match attempt.await {
                 Ok(result) => return result,
-                Err(error) if matches!(&error, ApiError::Status(it) if matches!(it.status, 400 | 403)) =>
-                {
+                Err(error) if is_refusal(&error) => {
                     return Err(SnapshotAgentError::Register {
                         service: self.settings.service.clone(),
                         error,
@@ -129,7 +138,7 @@ impl Daemon<'_> {
             Event::Lost(_) | Event::Released | Event::ReleaseTimedOut => return Ok(()),
         }
         if saving.borrow().is_none() {
-            saving.send_replace(Some(("warning", "The first backup is under way".to_owned())));
+            saving.send_replace(Some(Saving::First));
         }
         tokio::select! {
             biased;
@@ -147,12 +156,25 @@ impl Daemon<'_> {
     /// Returns after `max_failures` failures in a row.
     async fn lead(&mut self) {
         let interval = self.settings.interval;
+        // The last backup of this term. Only the first may be one that the directory has already: after the clock has been
+        // set back, later intervals have backups too, but of an older state.
+        let mut saved = None;
         loop {
-            match self.backups.complete_interval().await {
+            let attempt = async {
+                // A backup whose copy has failed is copied again, so that retries do not push out older backups.
+                let id = match saved {
+                    Some(id) if schedule::is_same_interval(id, now(), interval) => id,
+                    last => self.backups.save(last.is_none()).await?,
+                };
+                saved = Some(id);
+                self.backups.copy(id).await?;
+                Ok::<_, CliError>(id)
+            };
+            match attempt.await {
                 Ok(id) => {
                     self.failures = 0;
-                    let output = format!("Saved {}", self.backups.path(id).display());
-                    self.health.saving.send_replace(Some(("passing", output)));
+                    let path = self.backups.directory.path(id);
+                    self.health.saving.send_replace(Some(Saving::Done { id, path }));
                     while schedule::is_same_interval(id, now(), interval) {
                         let rest = schedule::rest_of_interval(now(), interval);
                         sleep(Duration::from_nanos(rest).min(CLOCK_INTERVAL)).await;
@@ -160,7 +182,7 @@ impl Daemon<'_> {
                 }
                 Err(error) => {
                     error!(target: "agent", "{error}");
-                    self.health.saving.send_replace(Some(("critical", error.to_string())));
+                    self.health.saving.send_replace(Some(Saving::Failed(error.to_string())));
                     self.failures = self.failures.wrapping_add(1);
                     if self.failures.is_multiple_of(self.settings.max_failures) {
                         return;

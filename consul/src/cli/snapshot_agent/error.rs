@@ -7,6 +7,7 @@ use uwasa_agent::go::errors::os_text;
 use uwasa_agent::log::SyslogError;
 
 use crate::cli::api::ApiError;
+use crate::cli::snapshot::SnapshotError;
 use crate::config::ConfigError;
 use crate::process::{JobError, StartError};
 
@@ -34,6 +35,8 @@ pub(in crate::cli) enum SnapshotAgentError {
     NotALock(String),
     #[error("Error saving snapshot: the download did not end within {0} minutes")]
     SaveTimeout(u64),
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotError),
     #[error("Error saving snapshot: {0}")]
     Verifier(#[from] tokio::task::JoinError),
     #[error("The copy command did not start: {0}")]

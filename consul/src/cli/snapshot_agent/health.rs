@@ -1,6 +1,7 @@
 //! The daemon's service and its two TTL checks.
 
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,6 +10,8 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::warn;
 
+use super::backups::now;
+use super::schedule::is_overdue;
 use super::settings::Settings;
 use crate::cli::api::{Api, ApiError, id_path};
 
@@ -19,8 +22,26 @@ const TTL: &str = "30s";
 /// The time between reports, and the timeout of each.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The status and the output of the check [`SAVING`].
-pub(super) type Saving = (&'static str, String);
+/// How the backups of the lock's holder stand.
+pub(super) enum Saving {
+    First,
+    Done { id: u64, path: PathBuf },
+    Failed(String),
+}
+
+impl Saving {
+    /// The status and the output of the check [`SAVING`].
+    fn report(&self, now: u64, interval: u64) -> (&'static str, String) {
+        match self {
+            Self::First => ("warning", "The first backup is under way".to_owned()),
+            Self::Done { id, path } if is_overdue(*id, now, interval) => {
+                ("warning", format!("The backup after {} is still under way", path.display()))
+            }
+            Self::Done { path, .. } => ("passing", format!("Saved {}", path.display())),
+            Self::Failed(error) => ("critical", error.clone()),
+        }
+    }
+}
 
 pub(super) struct Health<'a> {
     api: &'a Api,
@@ -42,14 +63,14 @@ impl<'a> Health<'a> {
     }
 
     /// Registers the service with the checks of a standby, or with those of the lock's holder.
-    pub(super) async fn register(&self, saving: Option<&Saving>) -> Result<(), ApiError> {
+    pub(super) async fn register(&self, saving_status: Option<&str>) -> Result<(), ApiError> {
         let check = |suffix, name, status| json!({"CheckID": self.check_id(suffix), "Name": name, "TTL": TTL, "Status": status});
         let mut checks = vec![check("alive", ALIVE, "passing")];
         if self.settings.deregister_after > 0 {
             checks[0]["DeregisterCriticalServiceAfter"] =
                 format!("{}ns", self.settings.deregister_after).into();
         }
-        checks.extend(saving.map(|(status, _)| check("saving", SAVING, status)));
+        checks.extend(saving_status.map(|status| check("saving", SAVING, status)));
         let service = json!({"ID": self.id, "Name": self.settings.service, "Checks": checks});
         let params = [("replace-existing-checks", "true")];
         let body = service.to_string().into();
@@ -68,10 +89,13 @@ impl<'a> Health<'a> {
         // Whether the agent has the second check. After a failure this is unknown: the agent may have lost the service.
         let mut has_saving = Some(false);
         loop {
-            let saving = changes.borrow_and_update().clone();
+            let saving = changes
+                .borrow_and_update()
+                .as_ref()
+                .map(|it| it.report(now(), self.settings.interval));
             let report = async {
                 if has_saving != Some(saving.is_some()) {
-                    self.register(saving.as_ref()).await?;
+                    self.register(saving.as_ref().map(|it| it.0)).await?;
                 }
                 if let Some((status, output)) = &saving {
                     self.update("saving", status, output).await?;
@@ -99,5 +123,21 @@ impl<'a> Health<'a> {
         if !matches!(timeout(REPORT_INTERVAL, request).await, Ok(Ok(_))) {
             warn!(target: "agent", "The service is still registered: remove it with consul services deregister -id={}", self.id);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uwasa_core::time::SECOND;
+
+    use super::*;
+
+    #[test]
+    fn a_backup_that_hangs_does_not_leave_the_check_passing() {
+        let day = 86_400 * SECOND;
+        let done = Saving::Done { id: day + SECOND, path: PathBuf::new() };
+        let times = [0, 2 * day - 1, 2 * day + 299 * SECOND, 2 * day + 300 * SECOND];
+        let statuses = times.map(|now| done.report(now, day).0);
+        assert_eq!(statuses, ["passing", "passing", "passing", "warning"]);
     }
 }

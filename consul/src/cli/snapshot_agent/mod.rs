@@ -2,6 +2,7 @@
 
 mod backups;
 mod daemon;
+mod directory;
 mod error;
 mod health;
 mod schedule;
@@ -12,6 +13,7 @@ use uwasa_agent::log::{Format, Log, Syslog};
 use super::call::{Call, CommandResult};
 use crate::process::signals::Shutdown;
 use backups::Backups;
+use directory::Directory;
 pub(super) use error::SnapshotAgentError;
 use settings::Given;
 pub(super) use settings::refuse_unsupported_flags;
@@ -36,18 +38,19 @@ pub(super) fn run(call: &Call) -> CommandResult {
     log.release();
     let _logging = tracing::dispatcher::set_default(&dispatch);
 
-    let backups = Backups::open(&source, &settings)?;
+    let directory = Directory::open(&settings.directory)?;
+    let backups = Backups { api: &source, settings: &settings, directory };
     if settings.interval == 0 {
         let unused = ["lock-key", "max-failures", "service", "deregister-after"];
         call.warn_unused(&unused, "a single run takes no lock and registers no service");
         source.runtime.block_on(async {
-            let saved = until(&mut Shutdown::listen()?, backups.save_and_copy()).await;
-            saved.ok_or(SnapshotAgentError::Interrupted)?.map(|_| 0)
+            let backup = async { Ok(backups.copy(backups.save(false).await?).await.map(|()| 0)?) };
+            until(&mut Shutdown::listen()?, backup).await.ok_or(SnapshotAgentError::Interrupted)?
         })
     } else {
         // The lock needs consistent reads and a session in the local datacenter.
         let api = given.api(&["stale", "datacenter"])?;
-        let daemon = daemon::run(&api, source.datacenter(), &backups, &settings);
+        let daemon = daemon::run(&api, &backups);
         source.runtime.block_on(daemon).map(|()| 0)
     }
 }

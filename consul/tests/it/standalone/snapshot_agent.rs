@@ -133,10 +133,92 @@ fn restarts_add_no_backup_and_repeat_only_a_failed_copy() {
     fs::create_dir(agent.dir.path().join("remote")).unwrap();
     run_until("Copied snapshot");
     let before = attempts();
-    run_until("already has snapshot");
+    let daemon = start(&agent, "", &[ENDLESS, "-local-path=a", copy]);
+    wait_for("the check passes", || checks(&agent, SAVING, "passing") == 1);
+    stop(&daemon);
     assert_eq!(attempts(), before);
     assert_eq!(files(&agent, "a").len(), 1);
     assert_eq!(files(&agent, "remote"), files(&agent, "a"));
+}
+
+#[test]
+fn the_record_of_the_last_copy_is_the_bare_name_of_a_backup() {
+    let agent = dev(&json!({}));
+    let flags = ["-local-path=a", "-copy-command=echo >> attempts"];
+    let read = |name: &str| fs::read_to_string(agent.dir.path().join(name)).unwrap();
+    assert_eq!(once(&agent, &flags).0, Some(0));
+    let name = files(&agent, "a").remove(0);
+    assert_eq!(read("a/.last-copied"), name);
+
+    fs::rename(agent.dir.path().join("a").join(name), agent.dir.path().join("a").join(OLD))
+        .unwrap();
+    write(&agent, "a/.last-copied", "consul-1500000000000000000.snap");
+    let _daemon = start(&agent, "", &[&[ENDLESS], &flags[..]].concat());
+    wait_for("the check passes", || checks(&agent, SAVING, "passing") == 1);
+    assert_eq!((read("attempts"), files(&agent, "a")), ("\n".to_owned(), vec![OLD.to_owned()]));
+}
+
+#[test]
+fn a_damaged_or_missing_file_does_not_count_as_the_backup_of_the_interval() {
+    let agent = dev(&json!({}));
+    assert_eq!(command(&agent, &["snapshot", "save", "whole"]).0, Some(0));
+    let whole = fs::read(agent.dir.path().join("whole")).unwrap();
+    write(&agent, "missing/.last-copied", OLD);
+    write(&agent, "cut/.last-copied", OLD);
+    fs::write(agent.dir.path().join("cut").join(OLD), &whole[..whole.len() - 9]).unwrap();
+    for path in ["-local-path=missing", "-local-path=cut"] {
+        let daemon = start(&agent, "", &[ENDLESS, path, "-copy-command=true"]);
+        daemon.wait_for_stdout("Saved snapshot");
+        daemon.wait_for_stdout("Copied snapshot");
+        stop(&daemon);
+    }
+}
+
+#[test]
+fn backups_of_another_cluster_are_neither_pruned_nor_taken_for_its_own() {
+    let (agent, other) = (dev(&json!({})), dev(&json!({})));
+    let shared = format!("-local-path={}", agent.dir.path().join("shared").display());
+    assert_eq!(once(&other, &[&shared]).0, Some(0));
+    let theirs = files(&agent, "shared").remove(0);
+    let daemon = start(&agent, "", &[ENDLESS, &shared, "-retain=1"]);
+    daemon.wait_for_stdout("Saved snapshot");
+    stop(&daemon);
+    let first = files(&agent, "shared").remove(1);
+    let (status, text) = once(&agent, &[&shared, "-retain=1"]);
+    assert!(status == Some(0) && text.contains("another cluster ID"), "{text}");
+    let names = files(&agent, "shared");
+    assert!(names.len() == 2 && names[0] == theirs && names[1] != first, "{names:?}");
+}
+
+/// After the clock has been set back, the coming intervals have backups already.
+#[test]
+fn backups_from_before_a_clock_step_do_not_replace_new_ones() {
+    let agent = dev(&json!({}));
+    assert_eq!(command(&agent, &["snapshot", "save", "old"]).0, Some(0));
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    for second in now..now + 600 {
+        let name = format!("consul-{second}000000000.snap");
+        fs::copy(agent.dir.path().join("old"), agent.dir.path().join(name)).unwrap();
+    }
+    start(&agent, "", &["-interval=1s", "-retain=0"]).wait_for_stdout("Saved snapshot");
+}
+
+#[test]
+fn the_copy_command_does_not_inherit_the_token() {
+    let agent = dev(&json!({}));
+    let run = start(&agent, "secret", &["-interval=0", "-copy-command=env > environment"]);
+    assert!(run.wait().success(), "{}", run.stderr());
+    let environment = fs::read_to_string(agent.dir.path().join("environment")).unwrap();
+    assert!(environment.contains("CONSUL_SNAPSHOT_FILE="));
+    assert!(!environment.contains("CONSUL_HTTP_TOKEN="));
+}
+
+#[test]
+fn a_missing_tls_file_stops_the_start() {
+    let agent = dev(&json!({}));
+    let address = format!("-http-addr=https://{}:8500", agent.ip);
+    let (status, text) = command(&agent, &["snapshot", "agent", &address, "-ca-file=missing.pem"]);
+    assert!(status == Some(1) && text.contains("-ca-file: missing.pem"), "{text}");
 }
 
 #[test]
