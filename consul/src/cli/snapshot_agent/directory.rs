@@ -1,7 +1,7 @@
 //! The directory of backups. Other clusters and other programs may keep their files in it too.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -18,6 +18,8 @@ use crate::storage;
 
 /// This file holds the name of the last backup that was copied, so that a restart does not forget a failed copy.
 const LAST_COPIED: &str = ".last-copied";
+/// So much of the beginning of a backup is enough to read its `meta.json`.
+const HEAD_BYTES: u64 = 256 << 10;
 
 /// The datacenter and the cluster ID in a backup's `meta.json`. Both are null in those of Consul and of 0.1.6.
 fn cluster(meta: &Value) -> [&Value; 2] {
@@ -95,14 +97,16 @@ impl Directory {
     /// Prunes among `ids`, now that the backup `newest` with this `meta.json` is stored.
     fn prune(&self, mut ids: Vec<u64>, newest: u64, meta: &Value, retain: usize) {
         let all = ids.len();
-        // A file that cannot be opened may be another user's backup. One that opens but is no archive is nobody's.
+        // A file that cannot be read may be another user's backup. One that is read but is no archive is nobody's.
         ids.retain(|id| {
-            let old = File::open(self.path(*id)).map(archive::read_meta);
-            old.is_ok_and(|old| old.ok().is_none_or(|old| cluster(&old) == cluster(meta)))
+            let mut head = Vec::new();
+            let file = File::open(self.path(*id));
+            file.and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head)).is_ok()
+                && archive::read_meta(&*head).ok().is_none_or(|old| cluster(&old) == cluster(meta))
         });
         if ids.len() < all {
             let (others, path) = (all - ids.len(), self.0.display());
-            warn!(target: "agent", "Snapshots of another cluster ID or user are never pruned, and {path} has {others}: move or delete them");
+            warn!(target: "agent", "Snapshots of another cluster ID or user are never pruned, and {path} has {others}: delete them when no cluster needs them");
         }
         for id in schedule::expired(ids, newest, retain) {
             let path = self.path(id);
