@@ -120,7 +120,7 @@ fn only_the_holder_of_the_lock_saves_and_the_documented_rights_suffice() {
 }
 
 #[test]
-fn restarts_add_no_backup_and_repeat_only_a_failed_copy() {
+fn forty_restarts_add_no_backup_and_repeat_only_a_failed_copy() {
     let agent = dev(&json!({}));
     let copy = r#"-copy-command=echo >> attempts; cp "$CONSUL_SNAPSHOT_FILE" remote/"#;
     let run_until = |line: &str| {
@@ -133,6 +133,9 @@ fn restarts_add_no_backup_and_repeat_only_a_failed_copy() {
     fs::create_dir(agent.dir.path().join("remote")).unwrap();
     run_until("Copied snapshot");
     let before = attempts();
+    for _ in 0..40 {
+        run_until("already has snapshot");
+    }
     let daemon = start(&agent, "", &[ENDLESS, "-local-path=a", copy]);
     wait_for("the check passes", || checks(&agent, SAVING, "passing") == 1);
     stop(&daemon);
