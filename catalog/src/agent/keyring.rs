@@ -8,7 +8,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::Datacenter;
+use super::io::Datacenter;
 
 /// What to do; a key is in base64.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

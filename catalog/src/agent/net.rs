@@ -262,7 +262,7 @@ impl Net {
     }
 
     pub(super) fn set_rules(&mut self, name: &str, rules: &str) {
-        let id = self.agent(PRIMARY).view.store.acls().policies.named(name).unwrap().object.id;
+        let id = self.agent(PRIMARY).view().store.acls().policies.named(name).unwrap().object.id;
         self.ok(PRIMARY, ROOT, &format!("acl/policy/{id}"), &json!({"Name": name, "Rules": rules}));
     }
 }

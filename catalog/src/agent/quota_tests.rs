@@ -37,7 +37,7 @@ fn a_full_state_takes_overwrites_and_locks_but_no_new_data() {
     ] {
         assert_eq!(net.put(CLIENT, ROOT, path, &body).0, 500, "{path}");
     }
-    let store = &net.agent(PRIMARY).view.store;
+    let store = &net.agent(PRIMARY).view().store;
     assert_eq!(Snapshot::of(store).store(1).bytes(), store.bytes());
 }
 
@@ -48,7 +48,7 @@ fn a_refused_service_syncs_its_status_now_and_the_rest_after_a_delete() {
         let web = |tags| json!({"Name": "web", "Tags": vec!["t"; tags], "Check": {"TTL": "1h"}});
         let synced = |net: &mut Net, seconds| {
             net.pass(seconds);
-            let store = &net.agent(PRIMARY).view.store;
+            let store = &net.agent(PRIMARY).view().store;
             let tags = store.services().get(&node, "web").unwrap().service.tags.len();
             (tags, store.checks().get(&node, "service:web").unwrap().is_critical())
         };

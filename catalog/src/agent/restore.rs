@@ -6,7 +6,7 @@
 use thiserror::Error;
 use uuid::Uuid;
 
-use super::ClusterError;
+use super::io::ClusterError;
 use crate::entry::Change;
 use crate::rpc::{BackupCall, RpcRequest};
 use crate::store::Snapshot;
@@ -47,7 +47,7 @@ pub enum Next {
 }
 
 #[derive(Default)]
-enum State {
+pub(super) enum State {
     /// Nothing has been sent, so that a file that is no backup disturbs no other restore.
     #[default]
     New,
