@@ -17,7 +17,7 @@ use uwasa_catalog::local::Local;
 use uwasa_consul_adapter::gossip;
 use uwasa_core::pattern::TagPattern;
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::agent::relay::{self, Call, EVENT_PREFIX, RelayError};
 
 /// The event that announces a command of `consul exec`.
@@ -167,7 +167,7 @@ impl Events {
 
 /// Answers `PUT /v1/event/fire`. An empty `datacenter` means the own one.
 pub(crate) async fn fire(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     event: &Event,
     token: &Secret,
@@ -191,7 +191,7 @@ pub(crate) async fn fire(
 }
 
 /// Answers `PUT /v1/operator/claim-clients` when the last event of the claim has been broadcast.
-pub(crate) async fn claim_clients(agent: &Agent) -> Response {
+pub(crate) async fn claim_clients(agent: &RunningAgent) -> Response {
     let payload = match agent.driver.with(|agent, _| agent.new_claim()) {
         Ok(claim) => claim.encode().into(),
         Err(error) => return Response::text(400, error.to_string()),
@@ -212,7 +212,7 @@ pub(crate) async fn claim_clients(agent: &Agent) -> Response {
 
 /// Consul's agents read only their own format.
 async fn fire_at_consul(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     (event, id): (&Event, String),
     token: &Secret,
@@ -227,13 +227,17 @@ async fn fire_at_consul(
 ///
 /// # Errors
 /// The text for the caller, which may be in another datacenter.
-pub(crate) async fn broadcast(agent: &Agent, name: &str, payload: Bytes) -> Result<(), String> {
+pub(crate) async fn broadcast(
+    agent: &RunningAgent,
+    name: &str,
+    payload: Bytes,
+) -> Result<(), String> {
     agent.gossip.lan.user_event(name, payload, false).await.map_err(|error| error.to_string())
 }
 
 /// Answers `GET /v1/event/list`. The token is judged when the wait is over.
 pub(crate) async fn list(
-    agent: &Agent,
+    agent: &RunningAgent,
     name: &str,
     (index, wait): (u64, Duration),
     token: &Secret,

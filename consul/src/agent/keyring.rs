@@ -8,11 +8,11 @@ use uwasa_catalog::agent::keyring::{
 };
 
 use super::relay::{self, Call};
-use super::{Agent, wan};
+use super::{RunningAgent, wan};
 use crate::gossip::GossipPool;
 
 /// Runs an operation in all pools. A client has a server do that; without one, it acts in its LAN pool alone.
-pub(crate) async fn run(agent: &Agent, op: KeyOp, token: &Secret) -> KeyringResult {
+pub(crate) async fn run(agent: &RunningAgent, op: KeyOp, token: &Secret) -> KeyringResult {
     if agent.driver.uses_consul() {
         let link =
             agent.driver.consul_link(token).await.map_err(|error| vec![error.to_string()])?;
@@ -32,7 +32,7 @@ pub(crate) async fn run(agent: &Agent, op: KeyOp, token: &Secret) -> KeyringResu
 
 /// Runs an operation in the pools that this agent knows, or in its LAN pool if `is_local`.
 pub(crate) async fn drive(
-    agent: &Agent,
+    agent: &RunningAgent,
     op: KeyOp,
     is_local: bool,
     token: &Secret,
@@ -52,7 +52,7 @@ pub(crate) async fn drive(
     }
 }
 
-async fn run_in(agent: &Agent, pool: &Pool, op: &KeyOp, token: &Secret) -> PoolReport {
+async fn run_in(agent: &RunningAgent, pool: &Pool, op: &KeyOp, token: &Secret) -> PoolReport {
     match pool {
         Pool::Wan => match wan::pool(agent) {
             Ok(pool) => ask(&pool, op).await,

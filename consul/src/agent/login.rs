@@ -10,13 +10,13 @@ use uwasa_catalog::agent::Input;
 use uwasa_catalog::jwt::{Algorithm, Material, Signed};
 use uwasa_catalog::login::{Job, Report};
 
-use super::Agent;
+use super::RunningAgent;
 use crate::issuer::load;
 
 /// A signature that has waited so long for its turn is dropped, and its login times out.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) async fn run(agent: Arc<Agent>, job: Job) {
+pub(super) async fn run(agent: Arc<RunningAgent>, job: Job) {
     // Anybody can ask for a verification, so all of them together get one core.
     static TURN: Semaphore = Semaphore::const_new(1);
     let report = match job {

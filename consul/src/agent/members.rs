@@ -10,7 +10,7 @@ use uwasa_catalog::agent::pools::is_consul_server;
 use uwasa_catalog::agent::{ConsulServer, Input, Member};
 use uwasa_catalog::entry::Coordinate;
 
-use super::Agent;
+use super::RunningAgent;
 use super::events::Internal;
 use crate::config::Config;
 
@@ -52,14 +52,14 @@ fn member(found: &event::Member, config: &Config) -> Option<Arc<Member>> {
     }))
 }
 
-pub(crate) async fn scan(agent: &Agent) {
+pub(crate) async fn scan(agent: &RunningAgent) {
     let found = agent.gossip.lan.members().await;
     let members = found.iter().filter_map(|found| member(found, &agent.config));
     agent.driver.handle(Input::Members(members.collect()));
 }
 
 /// Starts the task that follows gossip. `on_exec` gets the payload of each `consul exec` event.
-pub(crate) async fn follow(agent: &Arc<Agent>, on_exec: fn(&Arc<Agent>, &[u8])) {
+pub(crate) async fn follow(agent: &Arc<RunningAgent>, on_exec: fn(&Arc<RunningAgent>, &[u8])) {
     let subscribe = |kinds, label: &str| {
         agent.gossip.lan.subscribe(
             EVENTS,
@@ -97,7 +97,7 @@ pub(crate) async fn follow(agent: &Arc<Agent>, on_exec: fn(&Arc<Agent>, &[u8])) 
     });
 }
 
-fn pass_on(agent: &Agent, kind: MemberEventKind, members: &[event::Member]) {
+fn pass_on(agent: &RunningAgent, kind: MemberEventKind, members: &[event::Member]) {
     for found in members {
         if kind == MemberEventKind::Reap {
             agent.driver.handle(Input::Reaped(found.name.to_string()));
@@ -107,7 +107,7 @@ fn pass_on(agent: &Agent, kind: MemberEventKind, members: &[event::Member]) {
     }
 }
 
-pub(super) async fn read_coordinate(agent: Arc<Agent>) {
+pub(super) async fn read_coordinate(agent: Arc<RunningAgent>) {
     let Some(found) = agent.gossip.lan.coordinate(&agent.config.node).await else { return };
     let (vec, error, adjustment, height) =
         (found.vec.to_vec(), found.error, found.adjustment, found.height);

@@ -34,7 +34,7 @@ pub(crate) use persist::Persistence;
 pub(crate) type ReloadError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The shared state of a running agent.
-pub(crate) struct Agent {
+pub(crate) struct RunningAgent {
     pub(crate) config: Config,
     pub(crate) identity: NodeIdentity,
     pub(crate) context: RequestContext,
@@ -61,7 +61,7 @@ pub(crate) struct Agent {
     pub(crate) exit: Arc<RwLock<()>>,
 }
 
-impl Agent {
+impl RunningAgent {
     /// Reads or changes the local state.
     pub(crate) fn with_local<T>(&self, call: impl FnOnce(&mut Local, Instant) -> T) -> T {
         self.driver.with(|agent, now| agent.with_local(now, |local| call(local, now)))

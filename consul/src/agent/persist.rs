@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use uwasa_agent::task;
 use uwasa_catalog::local::{Edit, EditError, Item, Record};
 
-use super::Agent;
+use super::RunningAgent;
 use crate::clock::wall;
 use crate::driver::local::Push;
 use crate::storage::local_state::{self, LocalStateDir};
@@ -86,7 +86,7 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn start(mut self, agent: Arc<Agent>) {
+    pub(crate) fn start(mut self, agent: Arc<RunningAgent>) {
         task::spawn(async move {
             let Some(handle) = &agent.persistence else { return };
             handle.wake();
@@ -117,12 +117,12 @@ impl Writer {
         Ok(written.map_err(|_| Error::ShuttingDown)??)
     }
 
-    async fn answer(&mut self, agent: &Agent, (edit, reply): Request) {
+    async fn answer(&mut self, agent: &RunningAgent, (edit, reply): Request) {
         // The edit is complete also if its client has gone.
         let _ = reply.send(self.commit(agent, edit).await);
     }
 
-    async fn commit(&self, agent: &Agent, edit: Edit) -> Result<Push, Error> {
+    async fn commit(&self, agent: &RunningAgent, edit: Edit) -> Result<Push, Error> {
         let records = agent.with_local(|local, now| local.preview(&edit, now, wall()))?;
         let items: Vec<Item> = records.iter().map(|(item, _)| item.clone()).collect();
         if let Err(error) = self.write(records).await {
@@ -137,7 +137,7 @@ impl Writer {
     }
 
     /// Brings the files of items in line with the state as it is when their turn comes. `warns`: a failure is news.
-    async fn save(&mut self, agent: &Agent, items: BTreeSet<Item>, mut warns: bool) {
+    async fn save(&mut self, agent: &RunningAgent, items: BTreeSet<Item>, mut warns: bool) {
         for chunk in Vec::from_iter(items).chunks(CHUNK) {
             let records =
                 agent.with_local(|local, now| local.records(chunk.iter().cloned(), now, wall()));

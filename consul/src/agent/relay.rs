@@ -14,7 +14,7 @@ use uwasa_catalog::rpc::{GossipCall, RpcRequest, RpcResponse};
 use uwasa_core::rng::Rng;
 use uwasa_core::wire::seal::Sealer;
 
-use super::Agent;
+use super::RunningAgent;
 use crate::rng;
 
 /// Associated data, so that no gossip packet passes for a call, and no call for a response.
@@ -79,7 +79,7 @@ impl RelayError {
 /// The two ends of one hop.
 #[derive(Clone, Copy)]
 pub(crate) struct Hop<'a> {
-    pub(crate) agent: &'a Agent,
+    pub(crate) agent: &'a RunningAgent,
     /// They are servers of two datacenters.
     pub(crate) is_wan: bool,
 }
@@ -147,7 +147,7 @@ impl Hop<'_> {
 /// # Errors
 /// No server there has carried it out, or its outcome is unknown.
 pub(crate) async fn send<T: DeserializeOwned>(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     call: &Call,
     token: &Secret,

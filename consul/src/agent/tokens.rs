@@ -11,7 +11,7 @@ use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::{AgentTokens, Input, RequestId};
 use uwasa_catalog::http::TokenKind;
 
-use super::Agent;
+use super::RunningAgent;
 use crate::config::Config;
 use crate::driver::Driver;
 use crate::storage::takeover::shared_files;
@@ -199,7 +199,7 @@ impl Tokens {
 
 /// Tells the agent the index that an operator has written to allow another bootstrap. The file serves one request: after a restore,
 /// its index could fit again.
-pub(super) async fn read_bootstrap_reset(agent: Arc<Agent>, id: RequestId) {
+pub(super) async fn read_bootstrap_reset(agent: Arc<RunningAgent>, id: RequestId) {
     let path = Path::new(&agent.config.data_dir).join(RESET_FILE);
     let has_dir = !agent.config.data_dir.is_empty();
     let index = tokio::task::spawn_blocking(move || match has_dir.then(|| read(&path))? {

@@ -12,7 +12,7 @@ use uwasa_catalog::agent::{Input, WanMember};
 use uwasa_core::collections::Order as _;
 use uwasa_core::coordinate::Coordinate;
 
-use super::Agent;
+use super::RunningAgent;
 use super::members::MEMBER_EVENTS;
 use crate::gossip::{self, GossipError, GossipPool};
 
@@ -40,7 +40,7 @@ pub(crate) enum WanError {
 ///
 /// # Errors
 /// This agent is not in it.
-pub(crate) fn pool(agent: &Agent) -> Result<GossipPool, WanError> {
+pub(crate) fn pool(agent: &RunningAgent) -> Result<GossipPool, WanError> {
     agent.gossip.wan().ok_or(match (agent.config.server, agent.config.ports.serf_wan) {
         (false, _) => WanError::Client,
         (true, 0) => WanError::Disabled,
@@ -56,7 +56,7 @@ fn member(found: &event::Member) -> Option<WanMember> {
 }
 
 /// Starts the task that follows the pool until it ends.
-pub(crate) async fn follow(agent: &Agent) {
+pub(crate) async fn follow(agent: &RunningAgent) {
     let Some(pool) = agent.gossip.wan() else { return };
     let filters = Filter::parse_list(MEMBER_EVENTS).unwrap_or_default();
     let mut changes = pool.subscribe(EVENTS, filters, "datacenters".to_owned()).await;
@@ -76,7 +76,7 @@ pub(crate) async fn follow(agent: &Agent) {
 ///
 /// # Errors
 /// This agent cannot be in the pool, or nobody answers there.
-pub(crate) async fn join(agent: &Agent, address: String) -> Result<(), WanError> {
+pub(crate) async fn join(agent: &RunningAgent, address: String) -> Result<(), WanError> {
     if !agent.config.server {
         return Err(WanError::Join);
     }
@@ -100,7 +100,7 @@ pub(crate) async fn join(agent: &Agent, address: String) -> Result<(), WanError>
 ///
 /// # Errors
 /// This agent cannot be in the pool.
-pub(crate) async fn leave(agent: &Agent) -> Result<(), WanError> {
+pub(crate) async fn leave(agent: &RunningAgent) -> Result<(), WanError> {
     let mut left = agent.gossip.left_wan.lock().await;
     if left.is_some() {
         return Ok(());
@@ -128,7 +128,7 @@ pub(crate) fn coordinate(coordinate: Option<Coordinate>) -> Value {
 }
 
 /// `/v1/coordinate/datacenters` as this agent knows it. Without the pool, that is its own node alone.
-pub(crate) async fn coordinates(agent: &Agent) -> Value {
+pub(crate) async fn coordinates(agent: &RunningAgent) -> Value {
     let entry =
         |node: &str, found| json!({"Node": node, "Segment": "", "Coord": coordinate(found)});
     let mut areas: BTreeMap<String, Vec<Value>> = BTreeMap::new();

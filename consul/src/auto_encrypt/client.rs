@@ -18,7 +18,7 @@ use uwasa_catalog::rpc::RpcRequest;
 use uwasa_consul_adapter as adapter;
 use uwasa_consul_adapter::sign::{self, x509};
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::agent::tokens::{self, AgentTokenRemedy};
 use crate::config::Config;
 use crate::driver::Driver;
@@ -112,7 +112,7 @@ fn random() -> u64 {
 }
 
 /// Makes the requests that the renewal schedule asks for.
-pub(super) async fn keep_certificate(agent: Arc<Agent>) {
+pub(super) async fn keep_certificate(agent: Arc<RunningAgent>) {
     let (driver, renewal) = (&agent.driver, agent.tls.renewal());
     let (mut follows_root, mut awaits_leader) = (false, false);
     loop {
@@ -146,8 +146,8 @@ pub(super) async fn keep_certificate(agent: Arc<Agent>) {
 }
 
 /// Gets a certificate from this server, and uses it.
-async fn renew(agent: &Agent, server: SocketAddr) -> Result<(), RequestError> {
-    let Agent { config, driver, tls, tokens, .. } = agent;
+async fn renew(agent: &RunningAgent, server: SocketAddr) -> Result<(), RequestError> {
+    let RunningAgent { config, driver, tls, tokens, .. } = agent;
     let (before, token) =
         (tls.settings(), (driver.token(TokenKind::Agent), tokens.agent_token_remedy()));
     let (issued, root) = request(config, &before, server, token).await?;
@@ -162,7 +162,7 @@ async fn renew(agent: &Agent, server: SocketAddr) -> Result<(), RequestError> {
 }
 
 /// Reports the id of the active CA, with a blocking query.
-async fn follow_root(agent: Arc<Agent>) {
+async fn follow_root(agent: Arc<RunningAgent>) {
     let mut index = 0;
     loop {
         let found = read_root(&agent.driver, index).await;

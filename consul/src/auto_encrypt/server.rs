@@ -14,7 +14,7 @@ use uwasa_catalog::entry::Ca;
 use uwasa_consul_adapter::sign::{self, Request, Signed, x509};
 use uwasa_core::text::start;
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::rng;
 use crate::tls::refused;
 
@@ -40,7 +40,7 @@ enum SignError {
 }
 
 /// Makes port 8300 trust the stored CA. The leader creates one while there is none.
-pub(super) async fn keep_ca(agent: Arc<Agent>) {
+pub(super) async fn keep_ca(agent: Arc<RunningAgent>) {
     let (driver, mut trusted) = (&agent.driver, None);
     let mut keeper = Keeper::default();
     loop {
@@ -74,7 +74,7 @@ fn log_change(before: Option<&Ca>, after: Option<&Ca>) {
     }
 }
 
-async fn create_ca(agent: &Agent) -> Result<(), SignError> {
+async fn create_ca(agent: &RunningAgent) -> Result<(), SignError> {
     let id = rng::id();
     agent.driver.submit(Keeper::creation(x509::new_ca(id)?)).await?;
     // The write has no effect if another leader was faster.
@@ -89,7 +89,11 @@ async fn create_ca(agent: &Agent) -> Result<(), SignError> {
 pub(crate) struct Signer(Mutex<Admission>);
 
 impl Signer {
-    pub(crate) async fn serve(&self, agent: &Agent, mut stream: TcpStream) -> io::Result<()> {
+    pub(crate) async fn serve(
+        &self,
+        agent: &RunningAgent,
+        mut stream: TcpStream,
+    ) -> io::Result<()> {
         let from = stream.peer_addr()?.ip().to_canonical();
         // Before the handshake, which costs as much as the certificate.
         if !self.0.lock().unwrap_or_else(PoisonError::into_inner).admit(from, agent.driver.now()) {
@@ -110,7 +114,7 @@ impl Signer {
     }
 }
 
-async fn issue(agent: &Agent, request: &Request) -> Result<Signed, SignError> {
+async fn issue(agent: &RunningAgent, request: &Request) -> Result<Signed, SignError> {
     let config = &agent.config;
     config.issues_certificates().then_some(()).ok_or(SignError::Off)?;
     let ca = agent.driver.view().store.ca().cloned().ok_or(SignError::NoCa)?;

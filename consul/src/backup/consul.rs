@@ -16,14 +16,14 @@ use uwasa_consul_adapter::backup::{self, Operation};
 
 use super::archive;
 use super::transfer::STALL_TIMEOUT;
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::rpc;
 use crate::stream::Stream;
 
 const CHUNK_BYTES: usize = 64 << 10;
 
 async fn begin(
-    agent: &Agent,
+    agent: &RunningAgent,
     operation: Operation,
     datacenter: &str,
     token: &Secret,
@@ -42,7 +42,7 @@ async fn reply(stream: &mut Box<dyn Stream>) -> Result<u64, Error> {
 
 /// Returns the index of the backup and its chunks, of which the last is empty.
 pub(super) async fn save(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     stale: bool,
     token: &Secret,
@@ -62,7 +62,7 @@ pub(super) async fn save(
 }
 
 pub(super) async fn restore(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     mut upload: impl Read + Send + 'static,
     token: &Secret,

@@ -14,7 +14,7 @@ use uwasa_catalog::rpc::RpcRequest;
 
 use super::archive::{self, ArchiveError};
 use super::transfer::{AT_ONCE, Transfer, Transfers};
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::rng;
 
 static RESTORING: Transfers = Transfers::new();
@@ -53,7 +53,7 @@ impl Read for Upload {
 
 /// Replaces the state of the cluster with that of an archive, whole or not at all. An empty `datacenter` means the own one.
 pub(crate) async fn restore(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     body: mpsc::Receiver<Bytes>,
     token: &Secret,
@@ -82,7 +82,7 @@ pub(crate) async fn restore(
 
 /// Returns a line for each kind of record that was left out.
 async fn run(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     upload: Upload,
     token: &Secret,

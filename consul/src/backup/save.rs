@@ -17,7 +17,7 @@ use uwasa_catalog::store::Store;
 
 use super::archive;
 use super::transfer::{AT_ONCE, STALL_TIMEOUT, Transfer, Transfers};
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::driver::Driver;
 use crate::rng;
 
@@ -89,7 +89,7 @@ impl io::Write for Sink {
 }
 
 /// Makes a backup of the own state.
-fn make(agent: &Agent, store: Arc<Store>) -> Result<Download, Error> {
+fn make(agent: &RunningAgent, store: Arc<Store>) -> Result<Download, Error> {
     let busy = || Error::Busy(format!("{AT_ONCE} backups are being made: try again later"));
     let (slot, transfer) = SAVING.admit().ok_or_else(busy)?;
     let (sender, chunks) = mpsc::channel(AHEAD);
@@ -139,7 +139,7 @@ fn from_whole(response: RpcResponse) -> Result<Download, Error> {
 /// # Errors
 /// No server can make one now.
 pub(crate) async fn save(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     stale: bool,
     token: &Secret,
@@ -183,7 +183,7 @@ impl Downloads {
     /// Answers [`BackupCall::Open`].
     pub(crate) async fn open(
         &self,
-        agent: &Agent,
+        agent: &RunningAgent,
         datacenter: &str,
         stale: bool,
         token: &Secret,

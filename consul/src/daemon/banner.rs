@@ -2,11 +2,11 @@
 
 use uwasa_agent::release;
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::console;
 use crate::gossip::VERSION;
 
-pub(super) fn show(agent: &Agent) {
+pub(super) fn show(agent: &RunningAgent) {
     let (config, ports) = (&agent.config, agent.config.ports);
     let clients: Vec<String> = config.clients.iter().map(ToString::to_string).collect();
     let (encrypted, tls) = (agent.gossip.encrypted, agent.tls.settings());

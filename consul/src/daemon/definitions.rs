@@ -8,7 +8,7 @@ use uwasa_core::time::Instant;
 
 use super::DaemonError;
 use super::watches::Watches;
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::config::{Config, Definitions, InvalidDefinition, load};
 use crate::storage::local_state::LocalStateDir;
 use crate::storage::takeover;
@@ -68,7 +68,7 @@ pub(super) fn restore(config: &Config) -> Result<(Local, Option<LocalStateDir>),
 /// # Errors
 /// The configuration is invalid; nothing was changed.
 pub(super) async fn reload(
-    agent: &std::sync::Arc<Agent>,
+    agent: &std::sync::Arc<RunningAgent>,
     words: &[String],
     watches: &mut Watches,
 ) -> Result<(), DaemonError> {

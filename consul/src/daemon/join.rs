@@ -13,12 +13,12 @@ use uwasa_catalog::agent::join::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_core::retry::Step;
 
 use super::DaemonError;
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::gossip::GossipPool;
 
 /// One of the two pools of an agent.
 struct Joiner {
-    agent: Arc<Agent>,
+    agent: Arc<RunningAgent>,
     is_wan: bool,
     started: Instant,
 }
@@ -37,7 +37,7 @@ struct Attempt<'a> {
 /// # Errors
 /// No `start_join` address answers, or a client has WAN addresses.
 pub(super) async fn all(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     fails: &mpsc::Sender<DaemonError>,
 ) -> Result<(), DaemonError> {
     let config = &agent.config.gossip;

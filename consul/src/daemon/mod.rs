@@ -33,7 +33,7 @@ use uwasa_platform_runtime::signal::Listener;
 
 use crate::agent::events::Events;
 use crate::agent::tokens::Tokens;
-use crate::agent::{Agent, Persistence, ReloadError, members, wan};
+use crate::agent::{Persistence, ReloadError, RunningAgent, members, wan};
 use crate::config::{Config, LoadError, Loaded, load};
 use crate::driver::Driver;
 use crate::gossip::{self, NodeIdentity};
@@ -114,7 +114,7 @@ async fn run_agent(
     let listeners = http::listen(&config)?;
     let port = rpc::listener::listen(&config)?;
     let (reloads, asked) = mpsc::channel(1);
-    let agent = Arc::new(Agent {
+    let agent = Arc::new(RunningAgent {
         context: context(&config),
         driver,
         tls,
@@ -160,7 +160,7 @@ async fn run_agent(
     shut_down(&agent, &http, graceful).await
 }
 
-fn log_warnings(agent: &Agent) {
+fn log_warnings(agent: &RunningAgent) {
     uwasa_agent::task::spawn(agent.tls.clone().warn_of_expiry());
     agent.config.notes.iter().for_each(|note| tracing::warn!(target: "agent", "{note}"));
     if !uwasa_platform::SUPPORTS_PERSISTENT_SERVERS
@@ -179,7 +179,7 @@ fn log_warnings(agent: &Agent) {
 
 /// A single server is in the catalog before it serves requests. If its disk is full, or its data directory may be a copy,
 /// it starts all the same, and anti-entropy registers it later.
-async fn register_leader(agent: &Agent) {
+async fn register_leader(agent: &RunningAgent) {
     if agent.driver.view().status.leads {
         // The `consul` service is registered first, so it exists by the time the tagged addresses appear.
         for whole in [false, true] {
@@ -195,7 +195,7 @@ async fn register_leader(agent: &Agent) {
 }
 
 /// Feeds the service manager's watchdog while gossip responds and the local state can be locked.
-fn keep_alive(agent: &Arc<Agent>) {
+fn keep_alive(agent: &Arc<RunningAgent>) {
     let agent = Arc::clone(agent);
     service::keep_alive(move || {
         let agent = Arc::clone(&agent);
@@ -205,7 +205,7 @@ fn keep_alive(agent: &Arc<Agent>) {
 
 /// Joins the cluster, starts the watches, and handles reload requests. Returns only why the agent cannot go on.
 async fn join_and_serve(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     words: &[String],
     followed: Vec<WatchDefinition>,
     flight: Option<FlightGuard>,
@@ -243,7 +243,7 @@ async fn join_and_serve(
 
 /// Reloads the configuration, and notifies the service manager.
 async fn reload(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     words: &[String],
     watches: &mut Watches,
 ) -> Result<(), DaemonError> {
@@ -255,7 +255,7 @@ async fn reload(
 
 /// Shuts the agent down; if `graceful`, it leaves the cluster first.
 async fn shut_down(
-    agent: &Agent,
+    agent: &RunningAgent,
     http: &http::Stop,
     graceful: bool,
 ) -> Result<ExitCode, DaemonError> {

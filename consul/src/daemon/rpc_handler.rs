@@ -12,7 +12,7 @@ use uwasa_catalog::api::is_local;
 use uwasa_catalog::rpc::{BackupCall, GossipCall, Hello, RpcRequest, RpcResponse};
 
 use crate::agent::relay::{self, Call, Hop, RelayError};
-use crate::agent::{Agent, events, keyring, wan};
+use crate::agent::{RunningAgent, events, keyring, wan};
 use crate::auto_encrypt::Signer;
 use crate::backup::Downloads;
 use crate::config::Config;
@@ -23,7 +23,7 @@ use crate::tls::Tls;
 
 type Served = Pin<Box<dyn Future<Output = RpcResponse> + Send>>;
 
-pub(super) struct RpcHandler(pub(super) Arc<Agent>, pub(super) Signer);
+pub(super) struct RpcHandler(pub(super) Arc<RunningAgent>, pub(super) Signer);
 
 impl Handler for RpcHandler {
     fn config(&self) -> &Config {
@@ -92,7 +92,7 @@ fn read_backup(downloads: &Arc<Downloads>, id: u64) -> Served {
 
 /// The response to a call that begins or carries an archive; `None` for any other call.
 fn begin_backup(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     downloads: &Arc<Downloads>,
     call: &RpcRequest,
     is_forwarded: bool,
@@ -114,7 +114,7 @@ fn begin_backup(
 }
 
 async fn serve_gossip(
-    agent: Arc<Agent>,
+    agent: Arc<RunningAgent>,
     call: GossipCall,
     token: Secret,
     is_wan: bool,

@@ -8,7 +8,7 @@ use uwasa_agent::agent::lookup;
 use uwasa_catalog::agent::Input;
 use uwasa_catalog::storage::RECOVER;
 
-use crate::agent::{Agent, members};
+use crate::agent::{RunningAgent, members};
 use crate::config::Config;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
@@ -19,7 +19,7 @@ pub(super) fn list(config: &Config) -> Vec<String> {
     seeds.filter(|_| config.server && !config.dev).cloned().collect()
 }
 
-pub(super) async fn survey(agent: Arc<Agent>) {
+pub(super) async fn survey(agent: Arc<RunningAgent>) {
     let (seeds, pool) = (list(&agent.config), &agent.gossip.lan);
     let is_recovering = Path::new(&agent.config.data_dir).join(RECOVER).exists();
     if seeds.is_empty() || agent.driver.view().status.id != 0 && !is_recovering {

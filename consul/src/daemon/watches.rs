@@ -6,7 +6,7 @@ use bytes::Bytes;
 use tokio::task::AbortHandle;
 use uwasa_agent::task;
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::http;
 use crate::http_client::{self, Fetch};
 use crate::process::{self, Input, Job, Output, Spec};
@@ -23,7 +23,7 @@ pub(super) struct Watches(Vec<(WatchDefinition, AbortHandle)>);
 
 impl Watches {
     /// Replaces the running watches. Unchanged ones continue; removed ones are stopped with their handlers.
-    pub(super) fn follow(&mut self, agent: &Arc<Agent>, wanted: Vec<WatchDefinition>) {
+    pub(super) fn follow(&mut self, agent: &Arc<RunningAgent>, wanted: Vec<WatchDefinition>) {
         let mut old = std::mem::take(&mut self.0);
         for watched in wanted {
             if let Some(at) = old.iter().position(|(known, _)| *known == watched) {
@@ -39,7 +39,7 @@ impl Watches {
 }
 
 async fn follow(
-    agent: &Agent,
+    agent: &RunningAgent,
     WatchDefinition { watch, handler, datacenter, token }: &WatchDefinition,
 ) {
     let own = &agent.config.datacenter;
@@ -62,7 +62,7 @@ async fn follow(
 }
 
 /// Calls the handler and logs a failure. Dropping the future stops a program.
-async fn call(handler: &Handler, agent: &Agent, change: Change) {
+async fn call(handler: &Handler, agent: &RunningAgent, change: Change) {
     match handler {
         Handler::Program(args) => run(args, change).await,
         Handler::Http(http) => send(http, agent, change).await,
@@ -91,7 +91,7 @@ async fn run(args: &[String], change: Change) {
     }
 }
 
-async fn send(http: &Http, agent: &Agent, change: Change) {
+async fn send(http: &Http, agent: &RunningAgent, change: Change) {
     let Http { url, method, timeout, .. } = http;
     let mut headers = http.headers.clone();
     headers.push(("X-Consul-Index".to_owned(), change.index.to_string()));

@@ -18,7 +18,7 @@ use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
 use uwasa_catalog::http::target::encode;
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::process::shell::{self, Script};
 use crate::process::{self, Input, Job, Spec, StartError};
 use report::{Report, ReportError, ask};
@@ -77,7 +77,7 @@ enum LaunchError {
 }
 
 /// Runs what an event asks for.
-pub(crate) fn start(agent: &Arc<Agent>, payload: &[u8]) {
+pub(crate) fn start(agent: &Arc<RunningAgent>, payload: &[u8]) {
     if agent.config.agent.disable_remote_exec {
         tracing::warn!(target: "agent", "a remote command is ignored: disable_remote_exec is not false");
         return;
@@ -94,7 +94,7 @@ pub(crate) fn start(agent: &Arc<Agent>, payload: &[u8]) {
     });
 }
 
-async fn run(agent: &Agent, location: &JobLocation) -> Result<(), Error> {
+async fn run(agent: &RunningAgent, location: &JobLocation) -> Result<(), Error> {
     let tree = format!("{}/{}", location.prefix, location.session);
     let tree = format!("/v1/kv/{}", encode(tree.as_bytes(), false));
     let found = ask(agent, "GET", &format!("{tree}/job?raw"), Bytes::new()).await;

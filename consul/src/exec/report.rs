@@ -6,7 +6,7 @@ use bytes::Bytes;
 use uwasa_catalog::http::TokenKind;
 use uwasa_catalog::http::target::encode;
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::http;
 use crate::http_client::Fetched;
 
@@ -26,7 +26,7 @@ pub(super) struct ReportError {
 
 /// The entries of this node in one call.
 pub(super) struct Report<'a> {
-    agent: &'a Agent,
+    agent: &'a RunningAgent,
     /// Their path in the HTTP API, encoded.
     tree: String,
     session: &'a str,
@@ -43,7 +43,7 @@ pub(super) struct Report<'a> {
 impl<'a> Report<'a> {
     /// `tree` is the path of the whole call.
     pub(super) fn new(
-        agent: &'a Agent,
+        agent: &'a RunningAgent,
         tree: &str,
         session: &'a str,
         window: Option<usize>,
@@ -139,6 +139,6 @@ impl<'a> Report<'a> {
 }
 
 /// Sends a request about a job's keys, with the agent token.
-pub(super) async fn ask(agent: &Agent, method: &str, target: &str, body: Bytes) -> Fetched {
+pub(super) async fn ask(agent: &RunningAgent, method: &str, target: &str, body: Bytes) -> Fetched {
     http::ask(agent, method, target, body, &agent.driver.token(TokenKind::Agent)).await
 }

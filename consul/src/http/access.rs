@@ -8,7 +8,7 @@ use uwasa_catalog::acl::{Denied, Secret};
 use uwasa_catalog::http::{self, RequestContext, Response, target};
 
 use super::Reply;
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 
 /// The other end of a connection.
 #[derive(Clone, Copy)]
@@ -27,7 +27,7 @@ impl Caller {
 
 /// The request context for a client. Script checks may be registered only from this machine, or from the networks of
 /// `allow_write_http_from`.
-pub(super) fn context(agent: &Agent, peer: IpAddr) -> Cow<'_, RequestContext> {
+pub(super) fn context(agent: &RunningAgent, peer: IpAddr) -> Cow<'_, RequestContext> {
     let is_near = peer.is_loopback() || peer == agent.identity.address;
     if !agent.context.remote_scripts || is_near || !networks(agent).is_empty() {
         return Cow::Borrowed(&agent.context);
@@ -36,13 +36,13 @@ pub(super) fn context(agent: &Agent, peer: IpAddr) -> Cow<'_, RequestContext> {
 }
 
 /// The networks that may write.
-fn networks(agent: &Agent) -> &[String] {
+fn networks(agent: &RunningAgent) -> &[String] {
     &agent.config.http.allow_write_from
 }
 
 /// The 403 response for a request that is not allowed.
 pub(super) fn refusal<'a>(
-    agent: &Agent,
+    agent: &RunningAgent,
     Caller { ip: peer, by_tls }: Caller,
     (method, wanted): (&str, &str),
     header: impl Fn(&str) -> Option<&'a str>,
@@ -99,7 +99,7 @@ pub(super) struct Presented {
 
 impl Presented {
     pub(super) fn of<'a>(
-        agent: &Agent,
+        agent: &RunningAgent,
         target: &str,
         header: impl Fn(&str) -> Option<&'a str>,
     ) -> Self {
@@ -115,7 +115,7 @@ impl Presented {
     }
 
     /// The 403 response for a change that has neither the write token nor a valid ACL token.
-    pub(super) async fn refusal(&self, agent: &Agent, method: &str) -> Option<Response> {
+    pub(super) async fn refusal(&self, agent: &RunningAgent, method: &str) -> Option<Response> {
         if self.has_write_token || is_harmless(method) || agent.config.http.write_token.is_empty() {
             return None;
         }
@@ -128,7 +128,7 @@ impl Presented {
     }
 
     /// Tells a caller without a token that a refusal is about the agent's default token.
-    pub(super) fn explain(&self, agent: &Agent, reply: &mut Reply) {
+    pub(super) fn explain(&self, agent: &RunningAgent, reply: &mut Reply) {
         const HINT: &[u8] = b" (the request had no token, so the agent's default token was used)";
         if let Reply::Whole(Response { status: 403, body, .. }) = reply
             && self.token.is_empty()
@@ -142,7 +142,7 @@ impl Presented {
 
 /// Whether a `Host` header names this agent in a way that no other site can. The owner of any other name can point it
 /// at this agent after a browser has loaded a page from it (DNS rebinding). With TLS the certificate rules that out.
-fn is_own_name(agent: &Agent, authority: &str) -> bool {
+fn is_own_name(agent: &RunningAgent, authority: &str) -> bool {
     let Ok(authority) = authority.parse::<hyper::http::uri::Authority>() else { return false };
     let name = authority.host().trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase();
     name.parse::<IpAddr>().is_ok()
@@ -153,7 +153,7 @@ fn is_own_name(agent: &Agent, authority: &str) -> bool {
 
 /// Whether a browser page of this origin may write. Any site can make a local user's browser send requests to this
 /// agent, but the browser names the site in `Origin`.
-fn is_own_page(agent: &Agent, origin: &str, own: Option<&str>) -> bool {
+fn is_own_page(agent: &RunningAgent, origin: &str, own: Option<&str>) -> bool {
     let place = origin.split_once("://").map(|(_, place)| place);
     let is_here = place.zip(own).is_some_and(|(place, own)| place.eq_ignore_ascii_case(own));
     let headers = agent.config.http.response_headers.iter();

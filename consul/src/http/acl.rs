@@ -9,7 +9,7 @@ use uwasa_catalog::api;
 use uwasa_catalog::http::{AgentRequest, LargeBody, Need, Request, Response, TokenKind};
 use uwasa_catalog::rpc::RpcRequest;
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::rng;
 
 pub(super) fn refusal(error: &ClusterError) -> Response {
@@ -21,7 +21,7 @@ pub(super) fn refusal(error: &ClusterError) -> Response {
 /// # Errors
 /// The response for a caller that may not make it.
 pub(super) async fn admit(
-    agent: &Agent,
+    agent: &RunningAgent,
     request: &AgentRequest,
     token: &Secret,
 ) -> Result<Authorizer, Response> {
@@ -41,7 +41,7 @@ pub(super) async fn admit(
 /// # Errors
 /// The response for a caller that may not make it, or for a datacenter that cannot be asked.
 pub(super) async fn admit_restore(
-    agent: &Agent,
+    agent: &RunningAgent,
     datacenter: &str,
     token: &Secret,
 ) -> Result<(), Response> {
@@ -55,7 +55,7 @@ pub(super) async fn admit_restore(
 
 /// The response to a request whose large body is not worth decoding.
 pub(super) async fn refuse_body(
-    agent: &Agent,
+    agent: &RunningAgent,
     request: &Request<'_>,
     token: &Secret,
 ) -> Option<Response> {
@@ -69,7 +69,7 @@ pub(super) async fn refuse_body(
 }
 
 /// Answers `PUT /v1/agent/token/`.
-pub(super) async fn set_token(agent: &Agent, kind: TokenKind, token: Secret) -> Response {
+pub(super) async fn set_token(agent: &RunningAgent, kind: TokenKind, token: Secret) -> Response {
     let (tokens, driver) = (agent.tokens.clone(), agent.driver.clone());
     let dispatch = tracing::dispatcher::get_default(Clone::clone);
     let set =
@@ -82,7 +82,7 @@ pub(super) async fn set_token(agent: &Agent, kind: TokenKind, token: Secret) -> 
 }
 
 /// Answers `GET /v1/acl/report`.
-pub(super) fn report(agent: &Agent) -> Value {
+pub(super) fn report(agent: &RunningAgent) -> Value {
     let (gate, blocked) = agent.driver.with(|agent, _| {
         let blocked = agent
             .blocked()

@@ -13,13 +13,13 @@ use uwasa_catalog::local::Caller;
 use uwasa_catalog::rpc::{RpcRequest, RpcResponse, Tunnelled};
 
 use super::{Reply, endpoints, metrics};
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::egress::{Recipient, take_turn};
 use crate::rng;
 
 /// Answers a request of an HTTP client. `raw` is what it was parsed from.
 pub(super) async fn answer(
-    agent: &Agent,
+    agent: &RunningAgent,
     parsed: Parsed,
     raw: (&Request<'_>, &RequestContext),
     token: &Secret,
@@ -46,7 +46,7 @@ pub(super) async fn answer(
 }
 
 async fn ask_servers(
-    agent: &Agent,
+    agent: &RunningAgent,
     (request, policy): (api::Request, Option<CachePolicy>),
     raw: (&Request<'_>, &RequestContext),
     token: &Secret,
@@ -70,7 +70,7 @@ async fn ask_servers(
     }
 }
 
-async fn answer_local(agent: &Agent, call: LocalCall, token: &Secret) -> Response {
+async fn answer_local(agent: &RunningAgent, call: LocalCall, token: &Secret) -> Response {
     match agent.driver.identify(token).await {
         Ok(authorizer) => agent.answer_local(Caller::new(authorizer, token.clone()), call).await,
         Err(error) => api::Reply::from(&error).into(),
@@ -78,7 +78,11 @@ async fn answer_local(agent: &Agent, call: LocalCall, token: &Secret) -> Respons
 }
 
 /// Answers a quick read on a server from its published state, without the lock of the agent.
-fn read_at_once(agent: &Agent, request: &api::Request, token: &Secret) -> Option<api::Reply> {
+fn read_at_once(
+    agent: &RunningAgent,
+    request: &api::Request,
+    token: &Secret,
+) -> Option<api::Reply> {
     let Operation::Read(read) = &request.operation else { return None };
     request.stays_in(&agent.context.datacenter).then_some(())?;
     let view = agent.driver.view();
@@ -98,7 +102,7 @@ fn read_at_once(agent: &Agent, request: &api::Request, token: &Secret) -> Option
 }
 
 async fn submit(
-    agent: &Agent,
+    agent: &RunningAgent,
     (mut request, policy): (api::Request, Option<CachePolicy>),
     (raw, context): (&Request<'_>, &RequestContext),
     token: &Secret,
@@ -151,7 +155,7 @@ async fn render(
 
 /// Makes or restores a backup in one piece, for an older agent. `None`: the request asks for something else.
 pub(crate) fn tunnelled_backup(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     raw: &Tunnelled,
     token: Secret,
 ) -> Option<impl Future<Output = RpcResponse> + Send + use<>> {

@@ -21,7 +21,7 @@ use uwasa_catalog::rpc::{Credential, RpcRequest, RpcResponse};
 use super::{Reply, acl, host, metrics, monitor};
 use crate::agent::relay::{self, Call};
 use crate::agent::wan::{self, WanError, coordinate};
-use crate::agent::{Agent, ReloadError, events, keyring};
+use crate::agent::{ReloadError, RunningAgent, events, keyring};
 use crate::backup;
 use crate::gossip::GossipPool;
 use crate::gossip::VERSION;
@@ -55,7 +55,7 @@ fn done(result: Result<(), impl std::error::Error>) -> Reply {
 
 /// Executes an endpoint.
 pub(super) async fn run(
-    agent: &Agent,
+    agent: &RunningAgent,
     request: AgentRequest,
     token: &Secret,
     pretty: bool,
@@ -129,12 +129,12 @@ fn version() -> Value {
     })
 }
 
-async fn save(agent: &Agent, datacenter: &str, stale: bool, token: &Secret) -> Reply {
+async fn save(agent: &RunningAgent, datacenter: &str, stale: bool, token: &Secret) -> Reply {
     let saved = backup::save(agent, datacenter, stale, token).await;
     saved.map_or_else(|error| Response::from(error).into(), Reply::Backup)
 }
 
-async fn restore(agent: &Agent, datacenter: &str, archive: Bytes, token: &Secret) -> Reply {
+async fn restore(agent: &RunningAgent, datacenter: &str, archive: Bytes, token: &Secret) -> Reply {
     let (sender, upload) = mpsc::channel(1);
     // The channel has room for one chunk.
     let _ = sender.try_send(archive);
@@ -142,7 +142,7 @@ async fn restore(agent: &Agent, datacenter: &str, archive: Bytes, token: &Secret
     backup::restore(agent, datacenter, upload, token).await.into()
 }
 
-async fn reload(agent: &Agent) -> Result<(), EndpointError> {
+async fn reload(agent: &RunningAgent) -> Result<(), EndpointError> {
     let (reply, outcome) = oneshot::channel();
     // This fails only during shutdown, which the next line reports.
     let _ = agent.reloads.send(reply).await;
@@ -156,7 +156,7 @@ fn time(wait: Wait) -> Duration {
 
 /// The token is judged anew whenever the service is read.
 async fn service(
-    agent: &Agent,
+    agent: &RunningAgent,
     id: &str,
     (hash, wait): (&str, Wait),
     token: &Secret,
@@ -199,7 +199,7 @@ fn member(member: &Member) -> Value {
 }
 
 async fn members(
-    agent: &Agent,
+    agent: &RunningAgent,
     wan: bool,
     filter: &str,
     caller: &Authorizer,
@@ -223,7 +223,7 @@ async fn members(
 }
 
 /// `/v1/agent/self`.
-async fn describe(agent: &Agent) -> Value {
+async fn describe(agent: &RunningAgent) -> Value {
     let (cluster, view) = (agent.driver.with(|agent, now| agent.cluster(now)), agent.driver.view());
     let (config, lan) = (&agent.config, &agent.gossip.lan);
     let place =
@@ -282,7 +282,7 @@ async fn describe(agent: &Agent) -> Value {
     })
 }
 
-async fn leave(agent: &Agent) -> Result<(), EndpointError> {
+async fn leave(agent: &RunningAgent) -> Result<(), EndpointError> {
     agent.leave().await?;
     agent.shutdown.notify_one();
     Ok(())
@@ -299,7 +299,7 @@ async fn force_out(pool: &GossipPool, name: &str, prune: bool) -> Result<bool, A
 
 /// A server of this datacenter leaves both pools. A name that the LAN pool lacks is looked for in the WAN pool.
 async fn force_leave(
-    agent: &Agent,
+    agent: &RunningAgent,
     node: &str,
     prune: bool,
     token: &Secret,
@@ -320,7 +320,7 @@ async fn force_leave(
 }
 
 /// Removes a server that gossip has forgotten from the Raft configuration. Returns whether there was one.
-async fn remove_peer(agent: &Agent, node: &str, token: &Secret) -> bool {
+async fn remove_peer(agent: &RunningAgent, node: &str, token: &Secret) -> bool {
     // The request would also match the node id of a live server.
     if uuid::Uuid::try_parse(node).is_ok() {
         return false;
@@ -331,12 +331,22 @@ async fn remove_peer(agent: &Agent, node: &str, token: &Secret) -> bool {
     response.ok().and_then(|it| it.render().into_reply()).is_some_and(|reply| reply.result.is_ok())
 }
 
-async fn force_leave_wan(agent: &Agent, node: &str, prune: bool) -> Result<(), EndpointError> {
+async fn force_leave_wan(
+    agent: &RunningAgent,
+    node: &str,
+    prune: bool,
+) -> Result<(), EndpointError> {
     let is_known = force_out(&wan::pool(agent)?, node, prune).await?;
     if is_known { Ok(()) } else { Err(EndpointError::UnknownNode(node.to_owned())) }
 }
 
-async fn why(agent: &Agent, node: &str, is_wan: bool, caller: &Authorizer, pretty: bool) -> Reply {
+async fn why(
+    agent: &RunningAgent,
+    node: &str,
+    is_wan: bool,
+    caller: &Authorizer,
+    pretty: bool,
+) -> Reply {
     // The evidence names other members.
     if let Err(denied) = caller.require_all(Resource::Node) {
         return Response::from(denied).into();
@@ -354,14 +364,14 @@ async fn why(agent: &Agent, node: &str, is_wan: bool, caller: &Authorizer, prett
     value(pretty, &json!(explanation))
 }
 
-async fn change_keys(agent: &Agent, op: KeyOp, token: &Secret) -> Reply {
+async fn change_keys(agent: &RunningAgent, op: KeyOp, token: &Secret) -> Reply {
     let result = keyring::run(agent, op, token).await;
     result
         .map_or_else(|errors| Response::text(500, listed(&errors)), |_| Response::empty(200))
         .into()
 }
 
-fn list_keys(agent: &Agent, result: KeyringResult, pretty: bool) -> Reply {
+fn list_keys(agent: &RunningAgent, result: KeyringResult, pretty: bool) -> Reply {
     let shape = |(pool, report): &(Pool, PoolReport)| {
         let datacenter =
             if let Pool::Lan(datacenter) = pool { datacenter } else { &agent.config.datacenter };
@@ -377,7 +387,7 @@ fn list_keys(agent: &Agent, result: KeyringResult, pretty: bool) -> Reply {
 }
 
 /// A client asks a server. Without one, it knows only its own datacenter.
-async fn datacenters(agent: &Agent, pretty: bool) -> Reply {
+async fn datacenters(agent: &RunningAgent, pretty: bool) -> Reply {
     let error = match agent
         .driver
         .submit(RpcRequest::Datacenters)
@@ -395,7 +405,7 @@ async fn datacenters(agent: &Agent, pretty: bool) -> Reply {
     }
 }
 
-async fn wan_coordinates(agent: &Agent, pretty: bool) -> Reply {
+async fn wan_coordinates(agent: &RunningAgent, pretty: bool) -> Reply {
     if agent.driver.uses_consul() {
         let areas = match agent.driver.consul_link(&Secret::NONE).await {
             Ok(link) => uwasa_consul_adapter::gossip::wan_coordinates(&link.adapter).await,

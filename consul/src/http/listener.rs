@@ -33,7 +33,7 @@ use super::head::{Fields, Head, target_of};
 use super::http2::{self, Server, Shares};
 use super::upload::Upload;
 use super::{HEADER_TIMEOUT, LAST_REQUEST_TIMEOUT, LINGER, Outcome, Stop, finish, plain};
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::config::{Config, ListenAddress};
 use crate::connections::{Full, Limits, ListenError, Pool};
 use crate::egress::{Paced, Recipient};
@@ -107,7 +107,7 @@ fn remove_dead(path: &Path) {
 }
 
 /// Starts serving requests.
-pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>, pool: &Pool) -> Arc<Stop> {
+pub(crate) fn serve(agent: &Arc<RunningAgent>, listeners: Vec<Listener>, pool: &Pool) -> Arc<Stop> {
     super::metrics::push_gauges(agent);
     let per_client = agent.config.limits.http_max_conns_per_client;
     let limits = pool.limits(per_client, usize::MAX);
@@ -125,7 +125,7 @@ pub(crate) fn serve(agent: &Arc<Agent>, listeners: Vec<Listener>, pool: &Pool) -
 }
 
 async fn accept(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     limits: &Limits,
     server: &Server,
     Listener { socket, by_tls }: Listener,
@@ -154,7 +154,7 @@ async fn accept(
 
 /// Serves a connection, or refuses it.
 fn admit(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     limits: &Limits,
     server: &Server,
     stream: Box<dyn Stream>,
@@ -204,7 +204,7 @@ fn admit(
 }
 
 /// Answers a connection that exceeds a limit with 429.
-fn refuse(agent: Arc<Agent>, stream: Box<dyn Stream>, caller: Caller, text: String) {
+fn refuse(agent: Arc<RunningAgent>, stream: Box<dyn Stream>, caller: Caller, text: String) {
     static REFUSING: Semaphore = Semaphore::const_new(REFUSING_MAX);
     // A TLS handshake is too expensive for a refusal, and silent callers must not pile up: both are closed without a
     // response.
@@ -239,7 +239,7 @@ async fn linger(mut stream: impl AsyncRead + Unpin) {
 
 /// Serves an HTTPS connection.
 async fn serve_tls(
-    (agent, server): (&Arc<Agent>, &Server),
+    (agent, server): (&Arc<RunningAgent>, &Server),
     stream: Box<dyn Stream>,
     caller: Caller,
     holds: &Holds,
@@ -274,7 +274,7 @@ async fn serve_tls(
 
 /// Performs the TLS handshake, and logs a failure.
 async fn tls_handshake(
-    agent: &Agent,
+    agent: &RunningAgent,
     settings: &Settings,
     stream: Box<dyn Stream>,
     ip: IpAddr,
@@ -299,7 +299,7 @@ async fn tls_handshake(
 }
 
 /// Answers the requests of a connection.
-async fn answer(agent: &Arc<Agent>, stream: Box<dyn Stream>, caller: Caller, holds: &Holds) {
+async fn answer(agent: &Arc<RunningAgent>, stream: Box<dyn Stream>, caller: Caller, holds: &Holds) {
     let mut stream = Held::new(Paced::new(stream, holds.recipient.clone()), holds.clone());
     let result = async {
         while plain::serve(agent, &mut stream, caller, holds).await? {
@@ -322,7 +322,7 @@ async fn answer(agent: &Arc<Agent>, stream: Box<dyn Stream>, caller: Caller, hol
 
 /// Answers requests with hyper. `true`: the next one is a plain blocking query, and is unread again.
 async fn answer_any(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     stream: &mut Held<Paced>,
     caller: Caller,
     holds: &Holds,

@@ -14,7 +14,7 @@ use uwasa_catalog::api::{self, Operation};
 use uwasa_catalog::http::{self, AgentRequest, Parsed, Response};
 
 use super::Reply;
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::clock;
 use crate::telemetry::sampled::{self, Timer};
 use crate::telemetry::{Name, Naming, Page, tally};
@@ -68,7 +68,7 @@ pub(super) fn negotiate<'a>(
 }
 
 /// Sends the computed gauges to the sinks, if there are any, once in each interval.
-pub(super) fn push_gauges(agent: &Arc<Agent>) {
+pub(super) fn push_gauges(agent: &Arc<RunningAgent>) {
     let keys = &agent.config.telemetry;
     if keys.statsd.is_none() && keys.dogstatsd.is_none() && keys.statsite.is_none() {
         return;
@@ -90,7 +90,7 @@ pub(super) fn push_gauges(agent: &Arc<Agent>) {
 }
 
 /// Gauges that are computed for each request.
-fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
+fn current(agent: &RunningAgent) -> Vec<(&'static str, u64)> {
     let view = agent.driver.view();
     let store = &view.store;
     let instances = store.services().all().count() as u64;
@@ -133,7 +133,7 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
     gauges
 }
 
-pub(super) fn show(agent: &Agent, prometheus: bool, pretty: bool) -> Response {
+pub(super) fn show(agent: &RunningAgent, prometheus: bool, pretty: bool) -> Response {
     agent.driver.publish_counters();
     if !prometheus {
         return Response::json(&last_interval(agent), pretty);
@@ -158,7 +158,7 @@ pub(super) fn show(agent: &Agent, prometheus: bool, pretty: bool) -> Response {
     response
 }
 
-fn last_interval(agent: &Agent) -> Value {
+fn last_interval(agent: &RunningAgent) -> Value {
     let naming = Naming::new(&agent.config);
     let names = |recorded: &str| {
         naming

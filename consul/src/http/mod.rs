@@ -39,7 +39,7 @@ use uwasa_catalog::api::{self, Operation};
 use uwasa_catalog::egress::Refusal;
 use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, Response};
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::backup::{self, Download};
 use crate::config::Config;
 use crate::connections::{Activity, WaitOnDrop};
@@ -146,7 +146,7 @@ pub(crate) fn body_limit(context: &http::RequestContext) -> usize {
 }
 
 async fn whole_body(
-    agent: &Agent,
+    agent: &RunningAgent,
     body: Option<Upload>,
     activity: &Activity,
 ) -> Result<Bytes, Response> {
@@ -178,7 +178,7 @@ async fn read_body(body: Upload, limit: usize, activity: &Activity) -> Result<By
 
 /// The datacenter of a valid restore, whose body is streamed; empty for the own one. `None`: the request is none.
 #[expect(clippy::wildcard_enum_match_arm, reason = "one request restores")]
-fn restores_in(agent: &Agent, method: &str, target: &str) -> Option<String> {
+fn restores_in(agent: &RunningAgent, method: &str, target: &str) -> Option<String> {
     (method == "PUT" && http::target::decode(target).starts_with(b"/v1/snapshot")).then_some(())?;
     let request = Request { method, target, body: Bytes::new() };
     match http::parse(&request, &agent.context, None, &mut rng::id) {
@@ -191,7 +191,7 @@ fn restores_in(agent: &Agent, method: &str, target: &str) -> Option<String> {
 /// Streams the body to a restore. The restore has its own task, because it must abort its steps if the upload breaks
 /// off.
 async fn restore(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     datacenter: String,
     mut body: Upload,
     token: &Secret,
@@ -260,7 +260,7 @@ async fn answer_now<F: Future<Output = Reply>>(
 
 /// Answers a request of HTTP/1 or HTTP/2, which may have a body and whose response may be streamed.
 async fn answer(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     head: &Head<'_>,
     body: Upload,
     caller: Caller,
@@ -280,7 +280,7 @@ async fn answer(
 
 /// The path of every request, whatever its protocol.
 async fn respond(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     head: &Head<'_>,
     mut body: Option<Upload>,
     caller: Caller,
@@ -352,7 +352,7 @@ async fn respond(
 
 /// Sends a request to this agent's own HTTP API, without a connection.
 pub(crate) async fn ask(
-    agent: &Agent,
+    agent: &RunningAgent,
     method: &str,
     target: &str,
     body: Bytes,
@@ -383,7 +383,7 @@ pub(crate) async fn ask(
     }
 }
 
-fn own_recipient(agent: &Agent) -> Recipient {
+fn own_recipient(agent: &RunningAgent) -> Recipient {
     Recipient::new(agent.driver.pool(), uwasa_catalog::egress::Caller::Own)
 }
 

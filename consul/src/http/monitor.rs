@@ -11,7 +11,7 @@ use uwasa_catalog::acl::{Resource, Secret};
 use uwasa_catalog::http::Response;
 
 use super::Reply;
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 
 /// Most log lines queued for a client.
 const LINES: usize = 512;
@@ -19,7 +19,7 @@ const LINES: usize = 512;
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Streams the log while the token has the right to read it.
-pub(super) fn stream(agent: &Agent, level: &str, as_json: bool, token: &Secret) -> Reply {
+pub(super) fn stream(agent: &RunningAgent, level: &str, as_json: bool, token: &Secret) -> Reply {
     let Some(known) = parse_level(level) else {
         return Response::text(400, format!("Bad request: Unknown log level: {level}")).into();
     };

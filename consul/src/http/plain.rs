@@ -19,7 +19,7 @@ use super::access::Caller;
 use super::hangup::{Held, Holds};
 use super::head::{Fields, Head};
 use super::{HEADER_TIMEOUT, Outcome, headers, respond};
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::config::Config;
 use crate::egress::Paced;
 
@@ -116,7 +116,7 @@ fn fill(stream: &mut Held<Paced>) -> impl Future<Output = bool> {
 /// # Errors
 /// The connection has failed, or was idle for too long.
 pub(super) async fn serve(
-    agent: &Arc<Agent>,
+    agent: &Arc<RunningAgent>,
     stream: &mut Held<Paced>,
     caller: Caller,
     holds: &Holds,

@@ -17,7 +17,7 @@ mod wan;
 
 use uwasa_sim_engine::check::ServerCheckers;
 use uwasa_sim_engine::run::plugin::{Federated, Plugin};
-use uwasa_sim_engine::world::application::Application;
+use uwasa_sim_engine::world::application::HostSoftware;
 use uwasa_sim_engine::world::{Setup, World};
 use uwasa_sim_scenario::{Datacenter, Spec};
 
@@ -28,7 +28,7 @@ pub use config_files::AgentFiles;
 pub struct ServerPlugin;
 
 impl Plugin for ServerPlugin {
-    fn application(&self, setup: &Setup<'_>) -> Option<Box<dyn Application>> {
+    fn application(&self, setup: &Setup<'_>) -> Option<Box<dyn HostSoftware>> {
         Some(cluster::Cluster::new(setup.scenario, setup.servers.clone()?, setup.key))
     }
 

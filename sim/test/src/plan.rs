@@ -31,7 +31,7 @@ impl<A: Application> Plugin for Plan<'_, A> {
         Some(Box::new(Hosts::new(self.design, self.journal.clone(), setup)))
     }
 
-    fn application(&self, _: &Setup<'_>) -> Option<Box<dyn application::Application>> {
+    fn application(&self, _: &Setup<'_>) -> Option<Box<dyn application::HostSoftware>> {
         None
     }
 

@@ -18,7 +18,7 @@ use uwasa_agent::task;
 use uwasa_catalog::entry::{CRITICAL, PASSING};
 use uwasa_catalog::local::{CheckSpec, Job, Probe, Source};
 
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::http_client::{self, Fetch};
 use crate::tls::{TlsClient, TlsError};
 
@@ -53,7 +53,7 @@ impl Tls<'_> {
 }
 
 /// Runs a check in a task of its own, and gives the result to the local state.
-pub(crate) fn start(agent: Arc<Agent>, job: Job) {
+pub(crate) fn start(agent: Arc<RunningAgent>, job: Job) {
     task::spawn(async move {
         let obsolete = async {
             sleep(OBSOLETE_INTERVAL).await;
@@ -69,7 +69,7 @@ pub(crate) fn start(agent: Arc<Agent>, job: Job) {
     });
 }
 
-async fn run(agent: &Agent, job: &Job) -> Outcome {
+async fn run(agent: &RunningAgent, job: &Job) -> Outcome {
     let (CheckSpec { definition, options, .. }, settings) = (&job.spec, agent.tls.settings());
     let limit = uwasa_config::consul::definitions::check_timeout(definition);
     let server_name = &options.tls_server_name;

@@ -25,7 +25,7 @@ use tokio::time::{sleep, timeout};
 use super::access::Caller;
 use super::hangup::Holds;
 use super::{HEADER_TIMEOUT, LAST_REQUEST_TIMEOUT, LINGER, Stop};
-use crate::agent::Agent;
+use crate::agent::RunningAgent;
 use crate::egress::Paced;
 use escape::Escaped;
 use rewriter::HEAD_BYTES_MAX;
@@ -49,7 +49,7 @@ pub(super) struct Server {
 
 /// What the streams of one connection share.
 struct Connection {
-    agent: Arc<Agent>,
+    agent: Arc<RunningAgent>,
     caller: Caller,
     server: Server,
     /// Each stream holds this until its response is written.
@@ -102,7 +102,7 @@ impl Connection {
 
 /// Answers the streams of a connection until it ends.
 pub(super) async fn serve(
-    (agent, server): (&Arc<Agent>, &Server),
+    (agent, server): (&Arc<RunningAgent>, &Server),
     stream: Box<dyn crate::stream::Stream>,
     caller: Caller,
     holds: &Holds,

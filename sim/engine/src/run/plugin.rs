@@ -7,7 +7,7 @@ use uwasa_sim_scenario::{Datacenter, Nanos, Spec};
 
 use super::Run;
 use crate::check::ServerCheckers;
-use crate::world::application::Application;
+use crate::world::application::HostSoftware;
 use crate::world::guest::Guest;
 use crate::world::{Setup, World};
 
@@ -19,7 +19,7 @@ pub trait Plugin: Debug + RefUnwindSafe + Sync {
     }
 
     /// What runs beside the gossip nodes of a world; `None`: nothing does.
-    fn application(&self, setup: &Setup<'_>) -> Option<Box<dyn Application>>;
+    fn application(&self, setup: &Setup<'_>) -> Option<Box<dyn HostSoftware>>;
 
     /// The checkers of that application, for the `wanted` invariants.
     fn checkers(

@@ -24,7 +24,7 @@ use uwasa_server_types::Contact;
 ///
 /// Methods without a [`Context`] only take note. The world then calls [`Self::catch_up`] and applies the effects, until neither
 /// is pending.
-pub trait Application: Any + Debug + Send {
+pub trait HostSoftware: Any + Debug + Send {
     /// When something is due next; [`Nanos::MAX`]: never.
     fn deadline(&self) -> Nanos;
 
@@ -121,7 +121,7 @@ impl Context<'_> {
 
 /// What an application waits for.
 pub enum Pending {
-    /// A call of [`Application::catch_up`].
+    /// A call of [`HostSoftware::catch_up`].
     Work,
     Effect(Effect),
 }

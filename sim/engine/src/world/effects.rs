@@ -1,11 +1,11 @@
-//! Runs the [`Application`] of a world: lends it the world's parts, and applies its effects.
+//! Runs the [`HostSoftware`] of a world: lends it the world's parts, and applies its effects.
 
 use uwasa_core::command::Command;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_scenario::{Nanos, OnDisk};
 
 use super::World;
-use super::application::{Application, Context, Effect, Pending};
+use super::application::{Context, Effect, HostSoftware, Pending};
 use super::workload::OperationKind;
 use crate::fact::{End, GroundTruth};
 use crate::net::{EngineEvent, Power};
@@ -36,7 +36,7 @@ impl World<'_> {
     /// Lets the application act, and emits the resulting facts. `None`: there is no application.
     pub fn with_application<T>(
         &mut self,
-        act: impl FnOnce(&mut dyn Application, &mut Context<'_>) -> T,
+        act: impl FnOnce(&mut dyn HostSoftware, &mut Context<'_>) -> T,
     ) -> Option<T> {
         let application = self.application.as_deref_mut()?;
         let result = act(application, &mut context!(self));

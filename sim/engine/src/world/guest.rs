@@ -1,4 +1,4 @@
-//! Runs a user's application on every host. Unlike an [`Application`](super::application::Application), it uses only its gossip
+//! Runs a user's application on every host. Unlike [`HostSoftware`](super::application::HostSoftware), it uses only its gossip
 //! node, and has no say in joins and faults.
 
 use std::fmt::Debug;

@@ -75,7 +75,7 @@ use uwasa_sim_scenario::{
     Datacenter, Nanos, NodeIndex, Scenario, Script, Servers, Start, Variants,
 };
 
-use application::Application;
+use application::HostSoftware;
 use guest::Guest;
 use host::{Alarm, Host, clocks};
 use query::Queries;
@@ -183,7 +183,7 @@ pub struct World<'a> {
     /// With sampled bytes, the hosts that always get wire bytes.
     exact_hosts: Vec<NodeIndex>,
     /// What runs beside the nodes.
-    pub application: Option<Box<dyn Application>>,
+    pub application: Option<Box<dyn HostSoftware>>,
     /// A user's application, and when it acts next.
     pub(crate) guest: Option<Box<dyn Guest>>,
     guest_due: Nanos,
@@ -203,7 +203,7 @@ impl<'a> World<'a> {
     /// The world before its start.
     pub(crate) fn new(
         setup: Setup<'a>,
-        application: Option<Box<dyn Application>>,
+        application: Option<Box<dyn HostSoftware>>,
         observers: Observers<'a>,
     ) -> Self {
         let Setup {

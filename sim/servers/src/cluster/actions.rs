@@ -4,7 +4,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::{DiskDamage, HostState, ServerFact};
-use uwasa_sim_engine::world::application::{Application as _, Effect};
+use uwasa_sim_engine::world::application::{Effect, HostSoftware as _};
 use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex, Role, action_label};
 
 use super::{Cluster, Context, SECOND};

@@ -1,4 +1,4 @@
-//! The cluster as the [`Application`] of a world.
+//! The cluster as the [`HostSoftware`] of a world.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use uwasa_core::event::{MemberEvent, UserEvent};
 use uwasa_core::pool::Pool;
 use uwasa_sim_engine::fact::WorldView;
 use uwasa_sim_engine::observer::Observers;
-use uwasa_sim_engine::world::application::{Application, Context, Pending};
+use uwasa_sim_engine::world::application::{Context, HostSoftware, Pending};
 use uwasa_sim_engine::world::host::ProcessId;
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, Variant, fault_label};
 
@@ -33,7 +33,7 @@ impl Cluster {
     }
 }
 
-impl Application for Cluster {
+impl HostSoftware for Cluster {
     fn deadline(&self) -> Nanos {
         self.queue.next()
     }

@@ -21,7 +21,7 @@ use uwasa_sim_engine::digest::Digest;
 use uwasa_sim_engine::fact::{Answered, ServerFact, WorldView};
 use uwasa_sim_engine::net::{Fabric, Power, Presence};
 use uwasa_sim_engine::run::plugin::Plugin as _;
-use uwasa_sim_engine::world::application::Application as _;
+use uwasa_sim_engine::world::application::HostSoftware as _;
 use uwasa_sim_scenario::{Scenario, Spec};
 
 use super::super::host::Task;
