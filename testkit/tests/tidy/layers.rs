@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::assert_none;
 use crate::paths::{child, first, is_within, is_word};
-use crate::sources::{Source, module_name, production};
+use crate::sources::{Source, matcher, module_name, production, production_in};
 
 const ENGINE: &str = "clock,digest,fact,net,observer,totals,world check results run compat";
 
@@ -14,7 +14,7 @@ const ORDERS: [(&str, &str); 6] = [
         "uwasa_core",
         "time,timers,rng,math,ids,idmap,config,keyring,tags,text,command,event,trace,stats,coordinate,\
          duration,snapshot,retry,unpack,collections,encoding,paged \
-         msg wire sampler note pool queue layer swim serf io node why recording sweeps internal compat",
+         msg wire sampler note pool queue layer swim serf io node why recording sweeps internal",
     ),
     (
         "uwasa_catalog",
@@ -46,11 +46,12 @@ const IO_MACROS: [&str; 4] = ["print!", "println!", "eprint!", "eprintln!"];
 
 #[test]
 fn modules_import_only_lower_layers() {
+    let modules = BTreeSet::from_iter(production().map(|source| module_name(&source.path)));
     let mut violations = Vec::new();
     for (parent, order) in ORDERS {
-        if !production().any(|source| module_name(&source.path) == parent) {
-            violations.push(format!("{parent} does not exist"));
-        }
+        let listed = order.split([' ', ',']).map(|name| format!("{parent}::{name}"));
+        let missing = listed.filter(|name| !modules.contains(name));
+        violations.extend(missing.map(|name| format!("{name} does not exist")));
         violations.extend(production().flat_map(|source| upward_imports(source, parent, order)));
     }
     assert_none("imports against ORDERS", violations);
@@ -109,19 +110,13 @@ fn cyclic_imports<'s>(sources: impl IntoIterator<Item = &'s Source>) -> Vec<Stri
 
 #[test]
 fn the_engine_of_the_simulator_does_no_io() {
-    let is_in =
-        |directories: &[&str], path: &str| directories.iter().any(|it| path.starts_with(it));
-    let engine = production().filter(|source| {
-        is_in(&["sim/engine/", "sim/servers/"], &source.path)
-            && !is_in(
-                &[
-                    "sim/engine/src/results/",
-                    "sim/engine/src/run/",
-                    "sim/servers/src/config_files/",
-                ],
-                &source.path,
-            )
-    });
+    let may_do_io = matcher(&[
+        "sim/engine/src/results/",
+        "sim/engine/src/run/",
+        "sim/servers/src/config_files/",
+    ]);
+    let engine =
+        production_in(&["sim/engine/", "sim/servers/"]).filter(|source| !may_do_io(&source.path));
     assert_none("the engine needs no file, thread, terminal or plot", engine.flat_map(io_uses));
 }
 

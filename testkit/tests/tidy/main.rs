@@ -6,8 +6,10 @@ mod compat;
 mod dependencies;
 mod layers;
 mod pages;
+mod parts;
 mod paths;
 mod platform;
+mod sizes;
 mod sources;
 mod style;
 

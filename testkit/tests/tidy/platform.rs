@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 
 use crate::assert_none;
 use crate::paths::is_word;
-use crate::sources::{Source, is_test_attribute, production, read};
+use crate::sources::{Source, is_test_attribute, production_in, read};
 
 /// These directories, with all the crates below them.
-const PRODUCT: [&str; 6] = ["core", "catalog", "config", "agent", "consul", "sim"];
+const PRODUCT: [&str; 6] = ["core/", "catalog/", "config/", "agent/", "consul/", "sim/"];
 const OS_CRATES: &str = "nix rustix libc procfs sd_notify signal_hook ctrlc sysinfo netdev \
     process_wrap win32job winapi windows windows_service windows_sys";
 
 fn product() -> impl Iterator<Item = &'static Source> {
-    production()
-        .filter(|source| PRODUCT.iter().any(|it| source.path.starts_with(&format!("{it}/"))))
+    production_in(&PRODUCT)
 }
 
 #[test]

@@ -41,6 +41,30 @@ pub(crate) fn production() -> impl Iterator<Item = &'static Source> {
     ALL.iter().filter(|source| source.path.contains("/src/") && !source.is_test())
 }
 
+/// Those of them whose paths begin with one of `prefixes`.
+#[track_caller]
+pub(crate) fn production_in(prefixes: &[&str]) -> impl Iterator<Item = &'static Source> {
+    let is_in = matcher(prefixes);
+    production().filter(move |source| is_in(&source.path))
+}
+
+/// Tests whether a path begins with one of `prefixes`. It fails if one of them matches no file, because a rule about a file that has
+/// moved would pass without checking anything.
+#[track_caller]
+pub(crate) fn matcher(prefixes: &[&str]) -> impl Fn(&str) -> bool {
+    for prefix in prefixes {
+        let exists = production().any(|source| source.path.starts_with(prefix));
+        assert!(exists, "a rule of tidy names {prefix}, which matches no file: correct the rule");
+    }
+    move |path| prefixes.iter().any(|prefix| path.starts_with(prefix))
+}
+
+#[test]
+#[should_panic = "names core/src/moved/, which matches no file"]
+fn a_rule_about_no_file_fails() {
+    _ = matcher(&["core/src/", "core/src/moved/"]);
+}
+
 /// `sim/src/engine/mod.rs` is `uwasa_sim::engine`. A file outside `src` counts as a crate of its own.
 pub(crate) fn module_name(path: &str) -> String {
     let Some((package, inside)) = path.split_once("/src/") else { return path.to_owned() };

@@ -1,7 +1,7 @@
 //! Lengths of files and functions, module documentation, and banned words.
 
 use crate::assert_none;
-use crate::sources::{production, without_tests};
+use crate::sources::{Source, matcher, production, production_in, without_tests};
 
 const FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
@@ -29,30 +29,37 @@ fn no_leftovers() {
         concat!("XX", "X"),
         concat!("unimpl", "emented!"),
     ];
-    assert_none("unfinished code", occurrences(&words, |_| true));
+    assert_none("unfinished code", occurrences(&words, production()));
 }
 
 /// Tests are built with debug assertions only in `core`, so elsewhere one would never run.
 #[test]
 fn only_core_has_debug_assertions() {
-    assert_none("use assert!", occurrences(&["debug_assert"], |path| !path.starts_with("core/")));
+    let is_core = matcher(&["core/"]);
+    let others = production().filter(|source| !is_core(&source.path));
+    assert_none("use assert!", occurrences(&["debug_assert"], others));
 }
 
 #[test]
 fn only_the_driver_of_the_agent_runs_a_node() {
-    let applies = |path: &str| path.starts_with("agent/") && !path.starts_with("agent/driver/");
-    assert_none("only the driver names the node", occurrences(&["uwasa_core::node"], applies));
+    let is_driver = matcher(&["agent/driver/"]);
+    let others = production_in(&["agent/"]).filter(|source| !is_driver(&source.path));
+    assert_none("only the driver names the node", occurrences(&["uwasa_core::node"], others));
 }
 
 #[test]
 fn tasks_of_the_agent_start_in_one_place() {
     let words = ["tokio::spawn", "spawn_local", "JoinSet", "tokio::task::spawn("];
-    let applies = |path: &str| path.starts_with("agent/") && path != "agent/driver/src/task.rs";
-    assert_none("use agent/driver/src/task.rs", occurrences(&words, applies));
+    let may_spawn = matcher(&["agent/driver/src/task.rs"]);
+    let others = production_in(&["agent/"]).filter(|source| !may_spawn(&source.path));
+    assert_none("use agent/driver/src/task.rs", occurrences(&words, others));
 }
 
-fn occurrences(words: &[&str], applies: fn(&str) -> bool) -> impl Iterator<Item = String> {
-    production().filter(move |source| applies(&source.path)).flat_map(|source| {
+fn occurrences(
+    words: &[&str],
+    sources: impl Iterator<Item = &'static Source>,
+) -> impl Iterator<Item = String> {
+    sources.flat_map(|source| {
         let found = words.iter().filter(|word| source.code.contains(*word));
         found.map(|word| format!("{}: {word}", source.path))
     })
@@ -76,7 +83,7 @@ fn too_long(text: &str) -> Vec<String> {
     wrong
 }
 
-fn declares_function(line: &str) -> bool {
+pub(crate) fn declares_function(line: &str) -> bool {
     let Some((before, _)) = line.trim_start().split_once("fn ") else { return false };
     // `pub(in crate::serf)` has a space in it.
     let before = before.replace("(in ", "(");
