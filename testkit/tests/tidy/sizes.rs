@@ -58,9 +58,9 @@ fn has_parameter(lines: &[&str], name: &str) -> bool {
     let end = lines.iter().position(|line| line.ends_with('{')).unwrap_or(0);
     let signature = lines[..=end].concat();
     signature.split(": ").skip(1).any(|rest| {
-        let mut words = rest.split(|c| !is_word(c) && c != '\'');
+        let mut words = rest.split(|c| !is_word(c) && !matches!(c, '\'' | ':'));
         let is_type = |word: &&str| !matches!(*word, "" | "mut") && !word.starts_with('\'');
-        words.find(is_type) == Some(name)
+        words.find(is_type).and_then(|path| path.rsplit("::").next()) == Some(name)
     })
 }
 
@@ -73,6 +73,7 @@ fn methods_and_free_functions_are_counted() {
         ("impl From<Node> for NodeId {\n    fn from(node: Node) {\n    }\n}", 0),
         ("fn a(id: u8, node: &mut Node) {\n}", 1),
         ("pub fn a<'a>(\n    node: &'a Node,\n) -> u8 {\n}", 1),
+        ("fn a(node: &mut super::Node) {\n}", 1),
         ("fn a(id: NodeId) -> Node {\n    let node: Node;\n}", 0),
     ] {
         assert_eq!(methods(code, "Node"), expected, "{code}");
