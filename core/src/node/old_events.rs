@@ -16,6 +16,28 @@ use crate::trace::MemberStatus;
 use crate::wire::serf::State;
 
 impl Node {
+    /// For the simulator's checkers: the node refuses the user events below this Lamport time, because it has skipped them at a
+    /// join or handled them before its restart.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn event_floor(&self) -> u64 {
+        self.serf.events.ltime_min()
+    }
+
+    /// For the simulator's checkers: the Lamport time, name and payload of each user event that a push/pull would pass on.
+    #[doc(hidden)]
+    pub fn buffered_events(&self) -> impl Iterator<Item = (u64, &str, &[u8])> {
+        let slots = self.serf.events.slots().flatten();
+        slots.flat_map(|slot| slot.events.iter().map(|it| (slot.ltime, &*it.0, &*it.1)))
+    }
+
+    /// For the simulator's checkers: whether the node's snapshot has told it which user events it has handled.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_resumed_events(&self) -> bool {
+        self.serf.catch_up.is_resumed
+    }
+
     /// To be called while Serf's records do not have the members of `state` yet.
     pub(super) fn old_events(
         &self,

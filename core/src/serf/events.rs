@@ -82,7 +82,6 @@ impl UserEvents {
     }
 
     /// Events before this time are not wanted.
-    #[cfg(test)]
     pub(crate) fn ltime_min(&self) -> u64 {
         self.ltime_min
     }

@@ -185,6 +185,7 @@ impl Serf {
         // Peers list members mostly in the order of their ids, which here is mostly ours too.
         let mut guess = NodeId(0);
         let mut entries = state.status_ltimes();
+        let introduces = self.is_without_history(state.clocks.event);
         loop {
             // Almost all entries repeat what is known.
             if left.is_empty() && skip_known(&mut entries, guess, swim, cx.pool) {
@@ -205,6 +206,9 @@ impl Serf {
             let intent = JoinIntent { ltime, node };
             let news = self.join_intent(&intent, EventPath::PushPull, swim, cx);
             unheard |= news && known == Some(swim.me());
+            if news && introduces {
+                self.introduce(node, cx.pool);
+            }
         }
     }
 

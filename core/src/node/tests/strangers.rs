@@ -120,6 +120,29 @@ fn a_host_that_has_joined_unseen_does_not_make_the_first_event_history() {
     assert_eq!(wire.user_events(0), 1);
 }
 
+/// `n0` gets the intent of `n2` only by push/pull. `n1` then joins once more, so that `n2` is no later member than the seed.
+#[test]
+fn a_host_whose_join_was_missed_is_no_stranger_after_a_push_pull_without_events() {
+    let mut wire = hosts(Release::CURRENT, 0, 1);
+    wire.cut_at = 1;
+    wire.join_in_turn(&[(2, &[1]), (1, &[2])]);
+    wire.run(seconds(2));
+    wire.cut_at = 0;
+    wire.run(seconds(90));
+    wire.miss_event(1, 1);
+    wire.join_in_turn(&[(0, &[1])]);
+    assert_eq!(wire.user_events(0), 1);
+}
+
+/// `n2` has skipped the history, so its state has no events either. But its event clock shows that there are some.
+#[test]
+fn a_push_pull_with_a_host_that_has_skipped_the_history_introduces_nobody() {
+    let mut wire = hosts(Release::CURRENT, 3, 2);
+    wire.join_in_turn(&[(3, &[2]), (2, &[0]), (2, &[3]), (3, &[0]), (3, &[1])]);
+    wire.run(seconds(120));
+    assert_eq!(wire.user_events(3), 0);
+}
+
 #[test]
 fn a_seed_that_has_replayed_the_history_does_not_pass_it_on_to_a_new_host() {
     let mut wire = hosts(Release::CURRENT, 3, 2);

@@ -1,5 +1,7 @@
 //! Histories by hand: a quiet world in which a test says what happens.
 
+use std::sync::mpsc::{Sender, channel};
+
 use uwasa_core::command::{Command, Reply};
 use uwasa_core::io::Input;
 use uwasa_core::pool::{NodeId, ProfileId};
@@ -10,6 +12,7 @@ use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Spec};
 
 use super::{Invariant, Invariants, Standing};
 use crate::fact::{End, Fact, Moment, WorldView};
+use crate::observer::Observer;
 use crate::run::{Options, monitor};
 use crate::world::{Setup, World};
 
@@ -34,7 +37,48 @@ fn start(datacenter: &'static Datacenter, options: &Options<'_>) -> World<'stati
     monitor::start(datacenter, Setup::new(datacenter, 1, 0), options, None)
 }
 
+/// A checker that is told another scenario than the one that runs.
+struct Misinformed {
+    scenario: &'static Datacenter,
+    invariants: Invariants,
+    verdict: Sender<Invariant>,
+}
+
+impl std::fmt::Debug for Misinformed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Misinformed").finish_non_exhaustive()
+    }
+}
+
+impl Observer for Misinformed {
+    fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
+        self.invariants.observe(moment, fact, WorldView { scenario: self.scenario, ..world });
+    }
+
+    fn observe_end(&mut self, world: WorldView<'_>) {
+        let world = WorldView { scenario: self.scenario, ..world };
+        let verdict = self.invariants.judge(world.fabric.now, world).pop().expect("one checker");
+        self.verdict.send(verdict).expect("the test waits");
+    }
+}
+
 impl Stand {
+    /// A real run of the scenario `text`, in which the nodes also have the top-level keys `secret`. The checker does not know of
+    /// those, so a setting that turns a rule off acts as a bug of the product.
+    pub(super) fn with_secret(name: &str, text: &str, secret: &str) -> Self {
+        let [scenario, real]: [&'static Datacenter; 2] = ["", secret]
+            .map(|keys| Box::leak(Box::new(Spec::of(&format!("{keys}\n{text}")))).root());
+        let (invariants, (verdict, verdicts)) =
+            (Invariants::only(scenario, None, &|it| it == name), channel());
+        let checker = Box::new(Misinformed { scenario, invariants, verdict });
+        let mut world =
+            monitor::start(real, Setup::new(real, 1, 0), &Options::unchecked(), Some(checker));
+        world.run_until(real.duration);
+        monitor::finish(world, real, 1);
+        let (world, verdict) = (start(scenario, &Options::unchecked()), verdicts.try_recv());
+        Self { world, scenario, invariants: None, verdict: Some(verdict.expect("sent")), at: 0 }
+    }
+
     pub(super) fn new(name: &str, nodes: usize) -> Self {
         let scenario = scenario(nodes, 10_000, "");
         Self::of(name, start(scenario, &Options::unchecked()), scenario)

@@ -29,7 +29,7 @@ use crate::fact::{Arrived, Fact, Moment};
 use clusters::Clusters;
 use foreign_joins::{ForeignJoins, stranger_at};
 use paths::Stall;
-use unmet::Unmet;
+use unmet::{OwnJoin, Unmet};
 
 /// The longest pause between two comparisons of the views with the truth.
 const COMPARISON_MAX: Nanos = 10 * SECOND;
@@ -39,6 +39,13 @@ const FOLLOWED_MAX: usize = 16;
 
 /// The Lamport time, the name and the payload of an event.
 type Id = (u64, Box<str>, Bytes);
+
+/// A push/pull, as one of its two ends sees it.
+#[derive(Clone, Copy)]
+struct Exchange {
+    is_join: bool,
+    has_dialed: bool,
+}
 
 /// An event that must reach all nodes.
 #[derive(Debug)]
@@ -189,7 +196,7 @@ impl Checker {
         &mut self,
         [host, peer]: [NodeIndex; 2],
         is_first: bool,
-        is_join: bool,
+        Exchange { is_join, has_dialed }: Exchange,
         stage: Stage<'_>,
     ) {
         let joins = self.joins.range((host, 0)..=(host, u64::MAX));
@@ -197,7 +204,8 @@ impl Checker {
         let is_returning = stage.phase.is_live(host) && self.returning.remove(&host);
         let is_own_join = is_join && joins.clone().next().is_some();
         let is_first_join = joins.clone().any(|it| self.first_joins.contains(it));
-        if is_own_join && self.unmet.joined([host, peer], is_first_join, is_returning, stage) {
+        let join = OwnJoin { has_dialed, is_first: is_first_join, is_returning };
+        if is_own_join && self.unmet.joined([host, peer], join, stage) {
             self.open.values_mut().for_each(|sent| _ = sent.outsiders.set(host, true));
         }
         // The peer has written its state before it merged the events of this host.
@@ -471,7 +479,7 @@ impl GossipChecker for Checker {
                 self.first_events.entry(node).or_insert((at, None));
                 self.accepted(node, ltime, path, stage)
             }
-            Fact::Trace(Trace::PushPullEnded { join, .. }) => {
+            Fact::Trace(Trace::PushPullEnded { join, initiator, .. }) => {
                 let Some(peer) = stage.phase.merged_from(fact) else { return };
                 let first = self.first_events.get_mut(&node).filter(|it| it.0 == at);
                 first.into_iter().for_each(|it| it.1 = Some(peer));
@@ -479,7 +487,8 @@ impl GossipChecker for Checker {
                     self.foreign_joins.merged(node, peer);
                 }
                 self.reach(node, self.reached_by(peer, stage));
-                self.allow_skip([node, peer], is_entering, *join, stage);
+                let exchange = Exchange { is_join: *join, has_dialed: *initiator };
+                self.allow_skip([node, peer], is_entering, exchange, stage);
                 self.merged(moment, peer, stage);
             }
             _ => {}

@@ -533,7 +533,11 @@ impl Process {
         }
         let mut is_unheard = false;
         for (name, ltime) in state.status_ltimes().flatten().filter(|it| !left.contains(it.0)) {
-            is_unheard |= self.on_join_intent(name, ltime, step)? && name == step.name(self.me);
+            let is_news = self.on_join_intent(name, ltime, step)?;
+            is_unheard |= is_news && name == step.name(self.me);
+            if is_news && state.clocks.event <= self.events.floor.max(1) {
+                self.introduce(name, step);
+            }
         }
         if is_unheard
             && self.commands.is_alive()
