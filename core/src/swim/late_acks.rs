@@ -12,19 +12,28 @@ use crate::time::{Instant, duration_nanos};
 
 /// The acks of this many ended probes are still recognized.
 const ENDED_MAX: usize = 8;
-/// A late ack counts for this many probe intervals.
+/// The wait follows the acks of this many probes. With more, a few overloaded members would make the whole network look slow, and
+/// the wait would outlast the congestion. With fewer, it would lapse while half of the members are still slow.
+const RECENT_MAX: usize = 6;
+/// An ack counts for at most this many probe intervals.
 const MEMORY_INTERVALS: u32 = 30;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct LateAcks {
     /// The last probes whose window has ended without an ack in a datagram, oldest first.
     ended: Vec<Sent>,
-    /// The estimated round-trip time in nanoseconds, and the time at which that estimate expires.
-    rtt: u64,
-    until: Instant,
-    /// Set while all late acks have arrived together, to the time of the first. That shows a paused process and no slow network.
+    /// The late ones among the last [`RECENT_MAX`] acks, oldest first.
     #[serde(default)]
-    burst_at: Option<Instant>,
+    late: Vec<LateAck>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct LateAck {
+    arrived_at: Instant,
+    /// The round-trip time in nanoseconds.
+    rtt: u64,
+    /// The number of acks that have arrived since.
+    successors: usize,
 }
 
 impl LateAcks {
@@ -44,26 +53,38 @@ impl LateAcks {
         }
     }
 
-    /// A probe was answered after `rtt` nanoseconds. The estimate rises at once, and falls by half of the difference.
+    /// A probe was answered after `rtt` nanoseconds.
     pub(super) fn measure(&mut self, rtt: u64, cx: &SwimCx<'_>) {
-        let interval = cx.config.probe_interval;
-        if rtt > duration_nanos(interval) && Correction::LateAcks.holds(cx.config.rules()) {
-            if cx.now >= self.until {
-                (self.rtt, self.burst_at) = (0, Some(cx.now));
-            }
-            self.burst_at.take_if(|at| cx.now > *at + cx.config.probe_timeout);
-            self.rtt = rtt.max(self.rtt.midpoint(rtt));
-            self.until = cx.now + interval.saturating_mul(MEMORY_INTERVALS);
+        self.late.retain_mut(|it| {
+            it.successors += 1;
+            it.successors < RECENT_MAX
+        });
+        if rtt > duration_nanos(cx.config.probe_interval)
+            && Correction::LateAcks.holds(cx.config.rules())
+        {
+            self.late.push(LateAck { arrived_at: cx.now, rtt, successors: 0 });
         }
+    }
+
+    /// The longest recent round-trip time in nanoseconds, if the network is slow.
+    fn slowest(&self, cx: &SwimCx<'_>) -> Option<u64> {
+        let memory = cx.config.probe_interval.saturating_mul(MEMORY_INTERVALS);
+        let recent = self.late.iter().filter(|it| cx.now < it.arrived_at + memory);
+        let (first, last) = recent.clone().next().zip(self.late.last())?;
+        // Late acks that arrive all together show a paused process, and no slow network.
+        let is_spread = last.arrived_at > first.arrived_at + cx.config.probe_timeout;
+        recent.map(|it| it.rtt).max().filter(|_| is_spread)
+    }
+
+    pub(super) fn is_network_slow(&self, cx: &SwimCx<'_>) -> bool {
+        self.slowest(cx).is_some()
     }
 
     /// How long the ping of a suspect waits for its ack, in nanoseconds. It is at most the longest probe window.
     pub(super) fn timeout(&self, cx: &SwimCx<'_>) -> u64 {
-        let config = cx.config;
-        if cx.now >= self.until || self.burst_at.is_some() {
-            return duration_nanos(config.probe_timeout);
-        }
+        let (config, timeout) = (cx.config, duration_nanos(cx.config.probe_timeout));
         let window = config.probe_interval.saturating_mul(config.awareness_max_multiplier);
-        self.rtt.saturating_add(self.rtt / 2).min(duration_nanos(window))
+        self.slowest(cx)
+            .map_or(timeout, |it| it.saturating_add(timeout).min(duration_nanos(window)))
     }
 }

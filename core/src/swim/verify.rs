@@ -44,6 +44,12 @@ impl Swim {
         Timing { wait: self.late_acks.timeout(cx), margin: duration_nanos(cx.config.probe_timeout) }
     }
 
+    /// Whether an unanswered ping says something about its target. On a slow network, the delay keeps the health score above 0
+    /// although the link works. A second ping would then postpone every verdict by another long wait.
+    fn trusts_own_link(&self, cx: &SwimCx<'_>) -> bool {
+        self.health() == 0 || self.late_acks.is_network_slow(cx)
+    }
+
     /// Plans the first check of a new suspicion, before the earliest time at which any member may declare the death.
     pub(super) fn plan_first_check(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
         let (is_on, timing) = (cx.config.rules().verify_deaths, self.timing(cx));
@@ -94,12 +100,12 @@ impl Swim {
             && suspicion.check.as_ref().is_some_and(|check| check.sent.is_none())
             && !cx.config.rules().legacy_rules
         {
-            return self.send_check(node, member, self.health() == 0, cx);
+            return self.send_check(node, member, self.trusts_own_link(cx), cx);
         }
         let is_due = |check: &&mut Check| check.due.is_some_and(|due| due <= cx.now);
         let Some(check) = suspicion.check.as_mut().filter(is_due) else { return };
         if !core::mem::take(&mut check.is_answered) {
-            return self.send_check(node, member, self.health() == 0, cx);
+            return self.send_check(node, member, self.trusts_own_link(cx), cx);
         }
         // The refutation has not come by gossip. It may be an old one that this node missed.
         cx.send(Send::PushPull { to: member.profile });

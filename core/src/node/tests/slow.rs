@@ -4,8 +4,8 @@ use super::attacks::encoded;
 use super::reach::listening;
 use super::*;
 use crate::config::rule_table::{Release, as_released};
-use crate::msg::swim::Dead;
-use crate::wire::swim::encode_dead;
+use crate::msg::swim::{Dead, Suspect};
+use crate::wire::swim::{encode_dead, encode_suspect};
 
 impl Wire {
     fn delay_all(&mut self, milliseconds: u64) {
@@ -74,6 +74,41 @@ fn one_burst_of_late_acks_does_not_delay_the_next_verdict() {
     };
     let (prompt, late) = (seconds_after(1), seconds_after(7_000));
     assert!(late <= prompt + 1, "{late} s against {prompt} s");
+}
+
+#[test]
+fn prompt_acks_end_the_long_wait_after_a_slow_spell() {
+    let seconds_after = |delay| {
+        let mut wire = listening(Release::CURRENT, 3);
+        wire.delay_all(delay);
+        wire.run(seconds(30));
+        wire.delay_all(1);
+        wire.run(seconds(18));
+        wire.crash(2);
+        wire.seconds_until_failed(0, 2)
+    };
+    let (prompt, slow) = (seconds_after(1), seconds_after(3_000));
+    assert!(slow <= prompt + 1, "{slow} s against {prompt} s");
+}
+
+/// The delay keeps the health score above 0, which must not void the node's unanswered ping.
+#[test]
+fn a_dead_message_costs_no_second_ping_on_a_slow_network() {
+    let mut wire = listening(Release::CURRENT, 10);
+    wire.delay_all(1_500);
+    wire.run(seconds(30));
+    wire.crash(9);
+    let accuse = |wire: &mut Wire, bytes: Vec<u8>| {
+        wire.input(0, Input::Datagram { from: addr(1), bytes: &bytes });
+    };
+    let suspect = Suspect { incarnation: 1_000, node: "n9", from: "n1" };
+    accuse(&mut wire, encoded(|out| encode_suspect(&suspect, out)));
+    wire.run(Duration::from_millis(3_700));
+    assert!(wire.node(0).swim.health() > 0);
+    assert_eq!(wire.status(0, 9), Some(MemberStatus::Alive));
+    let dead = Dead { incarnation: 1_000, node: "n9", from: "n1" };
+    accuse(&mut wire, encoded(|out| encode_dead(&dead, out)));
+    assert_eq!(wire.seconds_until_failed(0, 9), 1);
 }
 
 /// `n0` has the WAN profile, and the five others have that of a LAN.

@@ -9,16 +9,15 @@ use uwasa_sim_scenario::Nanos;
 use super::step::Step;
 
 const ENDED_MAX: usize = 8;
+const RECENT_MAX: usize = 6;
 const MEMORY_INTERVALS: u64 = 30;
 
 #[derive(Default)]
 pub(super) struct LateAcks {
     /// The sequence number and the start of each of the last probes that have ended without an ack in a datagram.
     ended: VecDeque<(u32, Nanos)>,
-    /// The estimated round-trip time, and when it expires.
-    estimate: Option<(Nanos, Nanos)>,
-    /// When the first and the last ack of that estimate have arrived.
-    span: (Nanos, Nanos),
+    /// For each of the last probes that were answered, when it began and when its ack arrived.
+    answered: VecDeque<(Nanos, Nanos)>,
 }
 
 impl LateAcks {
@@ -36,16 +35,20 @@ impl LateAcks {
 
     /// The probe that began at `started_at` is answered now.
     pub(super) fn measure(&mut self, started_at: Nanos, step: &Step<'_>) {
-        let (rtt, interval) = (step.now - started_at, duration_nanos(step.config.probe_interval));
-        if rtt > interval && Correction::LateAcks.holds(&step.rules) {
-            self.span = (self.rtt(step.now).map_or(step.now, |_| self.span.0), step.now);
-            let rtt = self.rtt(step.now).map_or(rtt, |old| rtt.max(old.midpoint(rtt)));
-            self.estimate = Some((rtt, step.now + MEMORY_INTERVALS * interval));
-        }
+        self.answered.drain(..usize::from(self.answered.len() == RECENT_MAX));
+        self.answered.push_back((started_at, step.now));
     }
 
-    fn rtt(&self, now: Nanos) -> Option<Nanos> {
-        self.estimate.filter(|it| now < it.1).map(|it| it.0)
+    /// The longest round-trip time, if late acks have arrived recently and not all together.
+    pub(super) fn slowest(&self, step: &Step<'_>) -> Option<Nanos> {
+        let interval = duration_nanos(step.config.probe_interval);
+        let late = self.answered.iter().filter(|(started_at, acked_at)| {
+            acked_at - started_at > interval && step.now - acked_at < MEMORY_INTERVALS * interval
+        });
+        let span = late.clone().next_back()?.1 - late.clone().next()?.1;
+        let is_slow = span > duration_nanos(step.config.probe_timeout)
+            && Correction::LateAcks.holds(&step.rules);
+        late.map(|it| it.1 - it.0).max().filter(|_| is_slow)
     }
 
     pub(super) fn wait(&self, step: &Step<'_>) -> Nanos {
@@ -53,7 +56,6 @@ impl LateAcks {
         let window =
             duration_nanos(config.probe_interval) * u64::from(config.awareness_max_multiplier);
         let timeout = duration_nanos(config.probe_timeout);
-        let rtt = self.rtt(step.now).filter(|_| self.span.1 - self.span.0 > timeout);
-        rtt.map_or(timeout, |it| window.min(it * 3 / 2))
+        self.slowest(step).map_or(timeout, |it| window.min(it + timeout))
     }
 }

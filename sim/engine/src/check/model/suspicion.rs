@@ -224,7 +224,10 @@ impl Process {
             _ => return self.check_gossip_target(datagram.to, step),
         };
         match pinged.filter(|id| step.rules.verify_deaths && self.suspicion(*id).is_some()) {
-            Some(id) => self.verify(id, self.probes.health == 0, step),
+            Some(id) => {
+                let is_trusted = self.probes.health == 0 || self.late_acks.slowest(step).is_some();
+                self.verify(id, is_trusted, step)
+            }
             None => Ok(()),
         }
     }
