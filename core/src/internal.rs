@@ -12,11 +12,12 @@ pub use crate::config::rule_table::{
 pub use crate::config::state_rules::{RULES, added_rules, later_rules};
 use crate::io::{Cx, Outbox, StreamId};
 use crate::node::Node;
-pub use crate::node::message::{MESSAGE_BYTES_MAX, fits_datagram};
-use crate::pool::NodeId;
+pub use crate::node::message::{MESSAGE_BYTES_MAX, RECEIVER_ROOM, STRANGERS_MAX, fits_datagram};
+use crate::pool::Pool;
 use crate::sampler::Sampler;
 pub use crate::snapshot::past::{Past, write_claim};
 pub use crate::sweeps::{Sweeps, forget_old_names};
+pub use crate::wire::frames;
 use crate::wire::packet::ABRIDGED;
 
 /// These settings for an agent with or without `-replay`.
@@ -62,26 +63,59 @@ pub fn embedded(mut config: Config) -> Config {
 }
 
 /// Sends an application message of up to [`MESSAGE_BYTES_MAX`]. The payload is dropped when it has left in a datagram, when its
-/// receiver has taken it from a stream, or when it is given up.
+/// receiver has taken it from a connection, or when it is given up.
 pub fn send_message(node: &mut Node, to: &str, payload: Bytes, cx: &mut Cx<'_>) {
     node.send_application_message(to, payload, cx);
 }
 
-/// The receiver, if the node has dialed this stream to send application messages. Such a transfer may take any time, so the driver
-/// sets it no limit, and calls [`transfer_progressed`] instead.
+/// Whether [`send_message`] has a way to this name: the node lists such a member, or remembers a message from one.
 #[must_use]
-pub fn transfer_to(node: &Node, id: StreamId) -> Option<NodeId> {
-    node.transfer_to(id)
+pub fn can_address(node: &Node, name: &str, pool: &Pool) -> bool {
+    node.can_address(name, pool)
 }
 
-/// The network has taken more bytes of a transfer. This moves the node's deadline, and has no other effect.
-pub fn transfer_progressed(node: &mut Node, id: StreamId, cx: &Cx<'_>) {
-    node.transfer_progressed(id, cx);
+/// Whether this stream is a connection for application messages. The node alone ends those, so the driver sets them no time limit.
+#[must_use]
+pub fn carries_messages(node: &Node, id: StreamId) -> bool {
+    node.carries_messages(id)
 }
 
-/// Says whether the application lacks room for further messages. While it does, those on streams are left with their senders.
-pub fn set_application_busy(outbox: &mut Outbox, is_busy: bool) {
-    outbox.is_application_busy = is_busy;
+/// The receiver, if the node has dialed this stream to send application messages.
+#[must_use]
+pub fn messages_to(node: &Node, id: StreamId) -> Option<&str> {
+    node.messages_to(id)
+}
+
+/// Whether the node holds back frames for this stream until the driver calls [`stream_drained`].
+#[must_use]
+pub fn awaits_drain(node: &Node, id: StreamId) -> bool {
+    node.awaits_drain(id)
+}
+
+/// The network has taken all that the node has sent on a stream for which it [`awaits_drain`].
+pub fn stream_drained(node: &mut Node, id: StreamId, cx: &mut Cx<'_>) {
+    node.on_drained(id, cx);
+}
+
+/// Whether messages of the node to itself wait for its timer.
+#[must_use]
+pub fn has_own_messages(node: &Node) -> bool {
+    node.has_own_messages()
+}
+
+/// Delivers those without the timer, provided that the clock has moved. A real timer would take a millisecond.
+pub fn deliver_own_messages(node: &mut Node, cx: &mut Cx<'_>) {
+    node.deliver_own_messages(cx);
+}
+
+/// Tells the [`frames::cost`] of the messages that the application has not read yet. Senders wait from [`RECEIVER_ROOM`] on.
+pub fn set_application_backlog(outbox: &mut Outbox, backlog: u64) {
+    outbox.application.backlog = backlog;
+}
+
+/// Makes a node refuse lasting connections as 0.1.6 does, so that simulations run the exchange with earlier releases.
+pub fn receive_as_0_1_6(outbox: &mut Outbox, is_on: bool) {
+    outbox.application.is_of_0_1_6 = is_on;
 }
 
 /// How long the leave of an embedded member waits for its flush.

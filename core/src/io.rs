@@ -16,6 +16,7 @@ use crate::snapshot::Record;
 use crate::swim::{Baseline, PackedFact, WarmView};
 use crate::time::Instant;
 use crate::trace::Trace;
+use crate::wire::frames::cost;
 use crate::wire::lzw::Cache;
 use crate::wire::packet::{Packer, Unpacked};
 use crate::wire::stream::{StreamError, StreamMessage};
@@ -188,8 +189,18 @@ pub struct Outbox {
     /// What those who listen have not taken yet.
     notes: Option<VecDeque<Note>>,
     messages: Option<VecDeque<Message>>,
-    /// The application has no room for the messages of another stream.
-    pub(crate) is_application_busy: bool,
+    /// The cost of `messages`.
+    messages_cost: u64,
+    pub(crate) application: Application,
+}
+
+/// What the driver has said about the application that takes messages.
+#[derive(Debug, Default)]
+pub(crate) struct Application {
+    /// The cost of the messages that it has not read yet.
+    pub(crate) backlog: u64,
+    /// The node answers greetings as 0.1.6 does.
+    pub(crate) is_of_0_1_6: bool,
 }
 
 /// A message from the application of another member.
@@ -287,7 +298,14 @@ impl Outbox {
     #[doc(hidden)]
     #[inline]
     pub fn take_message(&mut self) -> Option<Message> {
-        self.messages.as_mut()?.pop_front()
+        let message = self.messages.as_mut()?.pop_front()?;
+        self.messages_cost -= cost(message.payload.len());
+        Some(message)
+    }
+
+    /// The cost of the messages that the application has not read, including those that the driver has not taken yet.
+    pub(crate) fn message_backlog(&self) -> u64 {
+        self.application.backlog + self.messages_cost
     }
 
     pub(crate) fn accepts_messages(&self) -> bool {
@@ -295,6 +313,7 @@ impl Outbox {
     }
 
     pub(crate) fn message(&mut self, message: Message) {
+        self.messages_cost += cost(message.payload.len());
         self.messages.get_or_insert_default().push_back(message);
     }
 

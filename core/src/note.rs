@@ -203,7 +203,7 @@ pub enum Note {
     /// Application messages are not sent again. Without a failure, the member is no longer listed, or this node stops.
     #[doc(hidden)]
     MessagesGivenUp { to: Box<str>, count: usize, failure: Option<JoinFailure> },
-    /// The application is too far behind to take the messages of a stream.
+    /// The application is too far behind to take the messages of this sender now.
     #[doc(hidden)]
     MessagesRefused { from: Box<str> },
     /// A key operation ends.

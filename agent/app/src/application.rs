@@ -172,14 +172,15 @@ impl<'a> Context<'a> {
 
     /// Sends an [`Event::Message`] to one member. It arrives if both keep running and can reach each other, except that the network
     /// can lose one of up to 1,024 bytes, which may go in a datagram. It may be duplicated, delayed or overtaken, but never arrives
-    /// in part. A message that is given up is logged.
+    /// in part. A message that is given up is logged. The sender of a message can be answered even before it is listed.
     ///
     /// # Errors
     /// [`Error::UnknownMember`], [`Error::TooLarge`] above 4 MiB, or [`Error::Busy`] if more than 16 MiB would wait for that
     /// member, or 64 MiB for all.
     pub fn send(&mut self, to: &str, payload: impl AsRef<[u8]>) -> Result<(), Error> {
-        let payload =
-            self.runtime.limits().message(to, self.member(to).as_ref(), payload.as_ref(), None)?;
+        let payload = payload.as_ref();
+        let is_short = self.runtime.limits().message(to, self.view.can_address(to), payload)?;
+        let payload = self.runtime.budget.charge(to, payload, is_short)?;
         self.runtime.effects.push(Effect::Message { to: to.into(), payload });
         Ok(())
     }

@@ -1,8 +1,10 @@
-//! Bounds the memory of the messages that wait for a stream. A payload returns its share when the node drops it.
+//! Bounds the memory of the messages that wait at their sender. A payload returns its share when the node drops it.
+//!
+//! Callers that wait for room are admitted in the order of their arrival, so small messages cannot keep a large one waiting.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::Waker;
+use std::task::{Poll, Waker};
 
 use bytes::Bytes;
 
@@ -14,23 +16,115 @@ pub const BYTES_MAX: usize = 64 << 20;
 pub const MESSAGE_OVERHEAD: usize = 256;
 /// Short messages may exceed both limits by this much, so that long ones never keep them from being sent.
 const SHORT_BYTES: usize = 1 << 20;
+/// While less than this waits for a member, its messages may exceed [`BYTES_MAX`], up to twice that limit. Otherwise the queues of
+/// four dead members would stop all messages to the others.
+const SHARE_BYTES: usize = 1 << 20;
 
 /// Clones share one account.
 #[derive(Clone, Debug, Default)]
 pub struct Budget(Arc<Mutex<Account>>);
 
+/// The room that one message takes.
+#[derive(Clone, Debug)]
+struct Claim {
+    to: Arc<str>,
+    cost: usize,
+    is_short: bool,
+}
+
+/// What waits for one member.
+#[derive(Clone, Copy, Debug, Default)]
+struct Held {
+    all: usize,
+    short: usize,
+}
+
+/// The limit that keeps a claim waiting.
+#[derive(Clone, Copy, Debug)]
+enum Full {
+    Member,
+    Total,
+}
+
+/// The limits for which earlier claims wait.
+#[derive(Default)]
+struct Ahead {
+    members: BTreeSet<Arc<str>>,
+    total: bool,
+}
+
 #[derive(Debug, Default)]
 struct Account {
-    by_member: BTreeMap<String, usize>,
+    by_member: BTreeMap<Arc<str>, Held>,
     total: usize,
-    waiting: Vec<Waker>,
+    /// The claims that wait, by their tickets. A claim is removed when it is admitted.
+    line: BTreeMap<u64, (Claim, Option<Waker>)>,
+    tickets: u64,
+}
+
+impl Account {
+    fn check(&self, claim: &Claim, ahead: &Ahead) -> Result<(), Full> {
+        let held = self.by_member.get(&claim.to).copied().unwrap_or_default();
+        let (extra, is_within_share) = if claim.is_short {
+            (SHORT_BYTES, held.short + claim.cost <= SHORT_BYTES)
+        } else {
+            (0, held.all < SHARE_BYTES)
+        };
+        let must_queue = ahead.members.contains(&claim.to) && !(claim.is_short && is_within_share);
+        if must_queue || held.all + claim.cost > MEMBER_BYTES_MAX + extra {
+            return Err(Full::Member);
+        }
+        let total = self.total + claim.cost;
+        let fits = total <= BYTES_MAX + extra && !ahead.total;
+        (fits || is_within_share && total <= 2 * BYTES_MAX + extra).then_some(()).ok_or(Full::Total)
+    }
+
+    fn add(&mut self, claim: &Claim) {
+        let held = self.by_member.entry(Arc::clone(&claim.to)).or_default();
+        held.all += claim.cost;
+        held.short += if claim.is_short { claim.cost } else { 0 };
+        self.total += claim.cost;
+    }
+
+    fn remove(&mut self, claim: &Claim) {
+        let Some(held) = self.by_member.get_mut(&claim.to) else { return };
+        held.all -= claim.cost;
+        held.short -= if claim.is_short { claim.cost } else { 0 };
+        self.total -= claim.cost;
+        if held.all == 0 {
+            self.by_member.remove(&claim.to);
+        }
+    }
+
+    /// Admits the waiting claims that fit, in order. Returns their wakers, and what the others wait for.
+    fn admit(&mut self) -> (Vec<Waker>, Ahead) {
+        let (mut wakers, mut ahead) = (Vec::new(), Ahead::default());
+        let mut line = std::mem::take(&mut self.line);
+        line.retain(|_, (claim, waker)| {
+            let Err(full) = self.check(claim, &ahead) else {
+                self.add(claim);
+                wakers.extend(waker.take());
+                return false;
+            };
+            ahead.members.insert(Arc::clone(&claim.to));
+            ahead.total |= matches!(full, Full::Total);
+            true
+        });
+        self.line = line;
+        (wakers, ahead)
+    }
+}
+
+/// A claim that waits or is admitted. Dropping it gives up its place, or returns its room.
+struct Charge {
+    claim: Claim,
+    ticket: Option<u64>,
+    budget: Budget,
 }
 
 struct Charged {
     payload: Vec<u8>,
-    cost: usize,
-    to: String,
-    budget: Budget,
+    _charge: Charge,
 }
 
 impl Budget {
@@ -44,31 +138,69 @@ impl Budget {
         self.lock().by_member.contains_key(to)
     }
 
-    /// A copy of the payload. After a refusal, `waker` is woken when there may be room.
-    pub fn charge(
+    /// Admits a claim behind those that wait. If it does not fit, it is refused, or joins the line if it `may_wait`.
+    fn claim(&self, to: &str, len: usize, is_short: bool, may_wait: bool) -> Result<Charge, Full> {
+        let cost = len + if is_short { MESSAGE_OVERHEAD } else { 0 };
+        let (claim, mut account) = (Claim { to: to.into(), cost, is_short }, self.lock());
+        let (wakers, ahead) = account.admit();
+        let ticket = match account.check(&claim, &ahead) {
+            Ok(()) => {
+                account.add(&claim);
+                Ok(None)
+            }
+            Err(_) if may_wait => {
+                let ticket = account.tickets;
+                account.tickets += 1;
+                account.line.insert(ticket, (claim.clone(), None));
+                Ok(Some(ticket))
+            }
+            Err(full) => Err(full),
+        };
+        drop(account);
+        wakers.into_iter().for_each(Waker::wake);
+        ticket.map(|ticket| Charge { claim, ticket, budget: self.clone() })
+    }
+
+    /// A copy of the payload, if there is room now.
+    pub fn charge(&self, to: &str, payload: &[u8], is_short: bool) -> Result<Bytes, Error> {
+        Ok(self.claim(to, payload.len(), is_short, false)?.attach(payload))
+    }
+
+    /// A copy of the payload, when its turn has come. Safe to cancel.
+    pub async fn charge_in_turn(
         &self,
         to: &str,
-        payload: &[u8],
+        payload: impl AsRef<[u8]>,
         is_short: bool,
-        waker: Option<&Waker>,
     ) -> Result<Bytes, Error> {
-        let (overhead, extra) = if is_short { (MESSAGE_OVERHEAD, SHORT_BYTES) } else { (0, 0) };
-        let (mut account, cost) = (self.lock(), payload.len() + overhead);
-        let of_member = account.by_member.get(to).unwrap_or(&0) + cost;
-        let full = if of_member > MEMBER_BYTES_MAX + extra {
-            "16 MiB of messages to this member"
-        } else if account.total + cost > BYTES_MAX + extra {
-            "64 MiB of messages"
-        } else {
-            account.total += cost;
-            account.by_member.insert(to.into(), of_member);
-            drop(account);
-            let (payload, to, budget) = (payload.into(), to.into(), self.clone());
-            return Ok(Bytes::from_owner(Charged { payload, cost, to, budget }));
-        };
-        let new = waker.filter(|new| !account.waiting.iter().any(|it| it.will_wake(new)));
-        account.waiting.extend(new.cloned());
-        Err(Error::Busy(full))
+        let charge = self.claim(to, payload.as_ref().len(), is_short, true)?;
+        if let Some(ticket) = charge.ticket {
+            std::future::poll_fn(|cx| {
+                let mut account = self.lock();
+                let Some((_, waker)) = account.line.get_mut(&ticket) else {
+                    return Poll::Ready(());
+                };
+                *waker = Some(cx.waker().clone());
+                Poll::Pending
+            })
+            .await;
+        }
+        Ok(charge.attach(payload.as_ref()))
+    }
+}
+
+impl From<Full> for Error {
+    fn from(full: Full) -> Self {
+        Self::Busy(match full {
+            Full::Member => "16 MiB of messages to this member",
+            Full::Total => "64 MiB of messages",
+        })
+    }
+}
+
+impl Charge {
+    fn attach(self, payload: &[u8]) -> Bytes {
+        Bytes::from_owner(Charged { payload: payload.into(), _charge: self })
     }
 }
 
@@ -78,17 +210,15 @@ impl AsRef<[u8]> for Charged {
     }
 }
 
-impl Drop for Charged {
+impl Drop for Charge {
     fn drop(&mut self) {
         let mut account = self.budget.lock();
-        account.total -= self.cost;
-        if let Some((to, held)) = account.by_member.remove_entry(&self.to)
-            && held > self.cost
-        {
-            account.by_member.insert(to, held - self.cost);
+        let waiting = self.ticket.and_then(|it| account.line.remove(&it));
+        if waiting.is_none() {
+            account.remove(&self.claim);
         }
-        let waiting = std::mem::take(&mut account.waiting);
+        let (wakers, _) = account.admit();
         drop(account);
-        waiting.into_iter().for_each(Waker::wake);
+        wakers.into_iter().for_each(Waker::wake);
     }
 }

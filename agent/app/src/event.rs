@@ -46,7 +46,7 @@ pub enum Event {
     /// A message to this member alone.
     #[non_exhaustive]
     Message {
-        /// The name that the sender has given.
+        /// The name that the sender has given. You can send to it, even if its [`Event::Joined`] is still to come.
         from: String,
         /// Its payload.
         payload: Vec<u8>,

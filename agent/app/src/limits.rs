@@ -1,9 +1,6 @@
 //! Turns calls into commands, and checks their sizes. The checks assume the longest Lamport time and address, so that a call which
 //! passes in a short simulation also passes in an old cluster.
 
-use std::task::Waker;
-
-use bytes::Bytes;
 use uwasa_core::command::{Command, QueryParams};
 use uwasa_core::config::Config;
 use uwasa_core::internal::{MESSAGE_BYTES_MAX, fits_datagram};
@@ -12,10 +9,8 @@ use uwasa_core::tags::Tags;
 use uwasa_core::wire::{serf, tags};
 
 use crate::boots;
-use crate::budget::Budget;
 use crate::error::Error;
 use crate::event::Query;
-use crate::member::Member;
 use crate::request::Request;
 
 /// Those that may wait. Gossip carries them in a few minutes.
@@ -33,7 +28,6 @@ pub fn check(what: &'static str, size: usize, limit: usize) -> Result<(), Error>
 pub struct Limits<'a> {
     pub name: &'a str,
     pub config: &'a Config,
-    pub budget: &'a Budget,
     /// The tag that tells restarts.
     pub boot: Option<&'a str>,
 }
@@ -107,18 +101,13 @@ impl Limits<'_> {
         Ok(Command::Respond { query: query.id, payload: payload.to_vec().into() })
     }
 
-    /// `known`: the member of that name.
-    pub fn message(
-        self,
-        to: &str,
-        known: Option<&Member>,
-        payload: &[u8],
-        waker: Option<&Waker>,
-    ) -> Result<Bytes, Error> {
-        known.ok_or_else(|| Error::UnknownMember(to.into()))?;
+    /// Checks a message, and returns whether it is short. `is_known`: the node can address this name.
+    pub fn message(self, to: &str, is_known: bool, payload: &[u8]) -> Result<bool, Error> {
+        if !is_known {
+            return Err(Error::UnknownMember(to.into()));
+        }
         check("message", payload.len(), MESSAGE_BYTES_MAX)?;
-        let is_short = fits_datagram(self.config, self.name, to, payload.len());
-        self.budget.charge(to, payload, is_short, waker)
+        Ok(fits_datagram(self.config, self.name, to, payload.len()))
     }
 
     /// Adds the tag that tells restarts, and returns all encoded.

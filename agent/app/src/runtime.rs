@@ -18,6 +18,8 @@ pub trait View {
     /// Sorted by name.
     fn members(&self) -> Vec<Member>;
     fn member(&self, name: &str) -> Option<Member>;
+    /// Whether a member has this name, or a sender that is not listed yet.
+    fn can_address(&self, name: &str) -> bool;
     fn wall_clock(&self) -> SystemTime;
 }
 
@@ -84,12 +86,7 @@ impl Runtime {
     }
 
     pub(crate) fn limits(&self) -> Limits<'_> {
-        Limits {
-            name: &self.name,
-            config: &self.config,
-            budget: &self.budget,
-            boot: self.boot.as_deref(),
-        }
+        Limits { name: &self.name, config: &self.config, boot: self.boot.as_deref() }
     }
 
     pub(crate) fn set_timer(&mut self, id: Timer, at: Option<Duration>) {

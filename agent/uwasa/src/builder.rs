@@ -250,12 +250,7 @@ impl Builder {
         let config = Arc::new(self.config()?);
         let random = getrandom::u64().map_err(|error| Error::System(io::Error::other(error)))?;
         let boot: Option<Arc<str>> = self.announces_restarts.then(|| boots::id(random).into());
-        let limits = Limits {
-            name: &self.name,
-            config: &config,
-            budget: &Budget::default(),
-            boot: boot.as_deref(),
-        };
+        let limits = Limits { name: &self.name, config: &config, boot: boot.as_deref() };
         let meta = limits.tags(&mut self.tags.clone())?.into();
         let (tcp, udp, bind_port) = bind_gossip(self.bind)
             .map_err(|it| Error::Bind { addr: self.bind, error: it.source })?;

@@ -9,6 +9,7 @@ use tokio::task::coop;
 use uwasa_app::boots::Boots;
 use uwasa_app::runtime::View;
 use uwasa_app::{Event, Member};
+use uwasa_core::internal::STRANGERS_MAX;
 use uwasa_core::io::Message;
 use uwasa_core::pool::Pool;
 use uwasa_driver::driver::Listener;
@@ -22,6 +23,8 @@ pub(crate) struct Hub(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     members: BTreeMap<String, Member>,
+    /// The latest senders of messages that were not among the members. The node has their addresses.
+    strangers: VecDeque<String>,
     readers: BTreeMap<u64, Reader>,
     /// The key of the latest reader.
     subscriptions: u64,
@@ -30,6 +33,23 @@ struct State {
 }
 
 impl State {
+    fn observe(&mut self, event: &Event) {
+        if let Event::Message { from, .. } = event
+            && !self.members.contains_key(from)
+            && self.strangers.back() != Some(from)
+        {
+            self.strangers.retain(|it| it != from);
+            self.strangers.drain(..usize::from(self.strangers.len() == STRANGERS_MAX));
+            self.strangers.push_back(from.clone());
+        }
+        if let Event::Reaped(member) = event {
+            self.members.remove(member.name());
+            self.strangers.retain(|it| it != member.name());
+        } else if let Some(member) = event.member() {
+            self.members.insert(member.name().into(), member.clone());
+        }
+    }
+
     fn take_wakers(&mut self) -> Vec<Waker> {
         self.readers.values_mut().filter_map(|it| it.waker.take()).collect()
     }
@@ -40,24 +60,24 @@ impl Hub {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn publish(&self, event: &Event) {
+    fn publish(&self, event: Event) {
         let mut state = self.lock();
-        if let Event::Reaped(member) = event {
-            state.members.remove(member.name());
-        } else if let Some(member) = event.member() {
-            state.members.insert(member.name().into(), member.clone());
-        }
-        let (restarted, mut missed) = (state.boots.observe(event), Vec::new());
-        for event in [event].into_iter().chain(&restarted) {
-            missed.extend(state.readers.values_mut().filter_map(|it| it.push(event)));
+        state.observe(&event);
+        let (restarted, mut missed) = (state.boots.observe(&event), Vec::new());
+        for event in [event].into_iter().chain(restarted) {
+            // The last reader gets the original, so that a message to a single reader is not copied.
+            let copies = std::iter::repeat_n(event, state.readers.len());
+            missed.extend(
+                state.readers.values_mut().zip(copies).filter_map(|(it, copy)| it.push(copy)),
+            );
         }
         // Wakers and subscribers of the log are foreign code, which may come back for the lock.
         let wakers = state.take_wakers();
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
-        for count in missed {
+        for (from, count) in missed {
             metrics::counter!("uwasa.messages.missed").increment(1);
-            if let (Event::Message { from, .. }, true) = (event, count.is_power_of_two()) {
+            if count.is_power_of_two() {
                 tracing::warn!(target: "uwasa", "A reader that is 64 MiB behind misses a message from {from}. It has missed {count} so far");
             }
         }
@@ -85,6 +105,11 @@ impl View for Hub {
     fn member(&self, name: &str) -> Option<Member> {
         self.lock().members.get(name).cloned()
     }
+
+    fn can_address(&self, name: &str) -> bool {
+        let state = self.lock();
+        state.members.contains_key(name) || state.strangers.iter().any(|it| it == name)
+    }
 }
 
 /// The driver's end of the hub.
@@ -95,18 +120,18 @@ impl Listener for Publisher {
         Event::convert(
             event,
             |it| Member::new(pool.profile(it.profile), pool),
-            |it| self.0.publish(&it),
+            |it| self.0.publish(it),
         );
     }
 
     fn on_message(&mut self, message: Message) {
-        self.0.publish(&Event::of_message(message));
+        self.0.publish(Event::of_message(message));
     }
 
-    fn is_busy(&self) -> bool {
+    fn backlog(&self) -> u64 {
         let state = self.0.lock();
-        let are_all_full = state.readers.values().all(Reader::is_full);
-        state.readers.values().any(|it| it.slows_senders(are_all_full))
+        let are_all_behind = state.readers.values().all(Reader::is_behind);
+        state.readers.values().map(|it| it.backlog(are_all_behind)).max().unwrap_or(0)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use std::task::Poll;
 use std::time::{Duration, UNIX_EPOCH};
 
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -173,27 +172,15 @@ impl Node {
     /// other, except that the network can lose one of up to 1,024 bytes, which may go in a datagram. It may be duplicated or
     /// overtaken, and a `serf` agent drops it. A message that is given up is logged.
     ///
-    /// The call waits while 16 MiB wait for that member, or 64 MiB for all. So a slow receiver slows its senders.
+    /// The call waits while 16 MiB wait for that member, or 64 MiB for all. So a slow receiver slows its senders. Calls that
+    /// wait take turns.
     ///
     /// # Errors
     /// [`Error::UnknownMember`], or [`Error::TooLarge`] above 4 MiB.
     pub async fn send(&self, to: &str, payload: impl AsRef<[u8]>) -> Result<(), Error> {
-        let payload = std::future::poll_fn(move |cx| {
-            match self.limits().message(
-                to,
-                self.member(to).as_ref(),
-                payload.as_ref(),
-                Some(cx.waker()),
-            ) {
-                Err(Error::Busy(_)) => Poll::Pending,
-                result => Poll::Ready(result),
-            }
-        });
-        self.driver
-            .send_message(to.into(), payload.await?)
-            .await
-            .then_some(())
-            .ok_or(Error::Stopped)
+        let is_short = self.limits().message(to, self.hub.can_address(to), payload.as_ref())?;
+        let payload = self.budget.charge_in_turn(to, payload, is_short).await?;
+        self.driver.send_message(to.into(), payload).await.then_some(()).ok_or(Error::Stopped)
     }
 
     /// Sends a query.
@@ -294,12 +281,7 @@ impl Node {
     }
 
     fn limits(&self) -> Limits<'_> {
-        Limits {
-            name: self.name(),
-            config: &self.driver.config,
-            budget: &self.budget,
-            boot: self.boot.as_deref(),
-        }
+        Limits { name: self.name(), config: &self.driver.config, boot: self.boot.as_deref() }
     }
 }
 

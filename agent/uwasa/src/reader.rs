@@ -12,8 +12,8 @@ use uwasa_app::budget::{BYTES_MAX, MESSAGE_OVERHEAD};
 const EVENTS_MAX: usize = 4_096;
 /// So many of them overtake the messages, which would otherwise keep them waiting until their queue overflows.
 const EVENTS_URGENT: usize = 1_024;
-/// Streams are refused above this. The rest is for the last stream that was taken, and for datagrams, whose senders cannot wait.
-const BUSY_BYTES: usize = BYTES_MAX - (8 << 20);
+/// A reader with more unread messages is not keeping up. Senders may wait for it well before 56 MiB, because grants count too.
+const BEHIND_BYTES: usize = BYTES_MAX / 2;
 /// A reader that has taken nothing for so long may have been forgotten, and must not stop the messages of the other readers.
 const IDLE: Duration = Duration::from_secs(10);
 /// After this time it stops no sender either. Nobody may ever read it, or its task may itself wait in `send` for a member that waits.
@@ -37,8 +37,8 @@ pub(crate) struct Reader {
 }
 
 fn cost(event: &Event) -> Option<usize> {
-    let Event::Message { from, payload, .. } = event else { return None };
-    Some(from.len() + payload.len() + MESSAGE_OVERHEAD)
+    let Event::Message { payload, .. } = event else { return None };
+    Some(payload.len() + MESSAGE_OVERHEAD)
 }
 
 impl Reader {
@@ -60,30 +60,33 @@ impl Reader {
         self.events.len() + self.messages.len()
     }
 
-    pub(crate) const fn is_full(&self) -> bool {
-        self.message_bytes > BUSY_BYTES
+    pub(crate) const fn is_behind(&self) -> bool {
+        self.message_bytes > BEHIND_BYTES
     }
 
-    /// Whether senders must wait for it. `is_last`: no other reader has room for their messages.
-    pub(crate) fn slows_senders(&self, is_last: bool) -> bool {
+    /// What senders must wait for. `is_last`: no other reader is keeping up with their messages.
+    pub(crate) fn backlog(&self, is_last: bool) -> u64 {
         let limit = if is_last { ABANDONED } else { IDLE };
-        self.is_full() && (self.is_application || self.read_at.elapsed() < limit)
+        let slows =
+            self.message_bytes > 0 && (self.is_application || self.read_at.elapsed() < limit);
+        if slows { self.message_bytes as u64 } else { 0 }
     }
 
-    /// If that makes it miss a message, returns how many it has missed so far.
-    pub(crate) fn push(&mut self, event: &Event) -> Option<u64> {
+    /// If that makes it miss a message, returns the sender, and how many it has missed so far.
+    pub(crate) fn push(&mut self, event: Event) -> Option<(String, u64)> {
         self.next += 1;
-        match cost(event) {
+        match cost(&event) {
             Some(cost) if self.message_bytes + cost > BYTES_MAX => {
                 self.missed_messages += 1;
-                return Some(self.missed_messages);
+                let Event::Message { from, .. } = event else { return None };
+                return Some((from, self.missed_messages));
             }
             Some(cost) => {
                 self.message_bytes += cost;
-                self.messages.push_back((self.next, event.clone()));
+                self.messages.push_back((self.next, event));
             }
             None if !self.lags && self.events.len() < EVENTS_MAX => {
-                self.events.push_back((self.next, event.clone()));
+                self.events.push_back((self.next, event));
             }
             None => self.lags = true,
         }
@@ -122,12 +125,12 @@ mod tests {
     #[test]
     fn a_reader_that_nobody_reads_does_not_stop_its_senders_for_good() {
         let mut reader = Reader { message_bytes: BYTES_MAX, ..Reader::new() };
-        assert!(reader.slows_senders(true));
+        assert!(reader.backlog(true) > 0);
         reader.read_at -= IDLE;
-        assert!(reader.slows_senders(true) && !reader.slows_senders(false));
+        assert!(reader.backlog(true) > 0 && reader.backlog(false) == 0);
         reader.read_at -= ABANDONED - IDLE;
-        assert!(!reader.slows_senders(true));
+        assert!(reader.backlog(true) == 0);
         reader.is_application = true;
-        assert!(reader.slows_senders(false));
+        assert!(reader.backlog(false) > 0);
     }
 }

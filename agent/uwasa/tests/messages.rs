@@ -1,5 +1,8 @@
 //! Messages between real members on loopback, and against peers that the tests play themselves.
 
+#[path = "messages/budget.rs"]
+mod budget;
+
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,10 +14,10 @@ use tracing::span;
 use uwasa::{Application, Builder, Context, Event, Events, Node};
 
 const LONG: Duration = Duration::from_secs(60);
-/// A stream from "a" to "b" without payloads, and the two answers to it.
+/// A stream from "a" to "b" without payloads, and how the two answers to it end. A sender of 0.1.6 reads only that.
 const QUESTION: &[u8] = b"\x08\x81\xaaUserMsgLen\x05\x56\x01a\x01b";
-const READY: &[u8] = b"\x02\x82\xa7Payload\xc0\xa5SeqNo\x00";
-const BUSY: &[u8] = b"\x02\x82\xa7Payload\xc0\xa5SeqNo\x01";
+const READY: &[u8] = b"\xa5SeqNo\x00";
+const BUSY: &[u8] = b"\xa5SeqNo\x01";
 
 fn builder(name: &str) -> Builder {
     Node::builder(name).bind(([127, 0, 0, 1], 0)).setting("compression", false)
@@ -70,13 +73,13 @@ async fn messages_do_not_count_towards_the_events_that_may_wait() {
 #[tokio::test]
 async fn a_reader_that_is_behind_makes_its_sender_wait_and_misses_nothing() {
     let (a, b, mut events) = pair().await;
-    assert_eq!(exchange(&b, QUESTION).await.unwrap(), READY);
+    assert!(exchange(&b, QUESTION).await.unwrap().ends_with(READY));
     // Fourteen fill the reader, and four wait at the sender.
     let payload = vec![0; 4 << 20];
     for _ in 0..18 {
         timeout(LONG, a.send("b", &payload)).await.unwrap().unwrap();
     }
-    assert_eq!(exchange(&b, QUESTION).await.unwrap(), BUSY);
+    assert!(exchange(&b, QUESTION).await.unwrap().ends_with(BUSY));
     timeout(Duration::from_millis(300), a.send("b", &payload)).await.unwrap_err();
     read_messages(&mut events, 18).await;
     assert_eq!(a.leave_within(LONG).await, 0);
@@ -91,6 +94,57 @@ async fn a_stream_whose_messages_were_not_taken_does_not_end_like_a_receipt() {
     for bytes in [&whole[..20], misdirected] {
         assert_eq!(exchange(&b, bytes).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
+}
+
+/// The sender and the payload of the next message.
+async fn message(events: &mut Events) -> (String, Vec<u8>) {
+    loop {
+        if let Event::Message { from, payload, .. } = next(events).await {
+            return (from, payload);
+        }
+    }
+}
+
+#[tokio::test]
+async fn encrypted_messages_of_all_sizes_arrive_whole_at_a_peer_and_at_oneself() {
+    let start = |name| builder(name).key("MDEyMzQ1Njc4OWFiY2RlZg==").start();
+    let ((a, at_a), (b, at_b)) = (start("a").await.unwrap(), start("b").await.unwrap());
+    a.join([b.addr()]).await.unwrap();
+    for (to, mut events) in [("a", at_a), ("b", at_b)] {
+        for len in [0, 1_024, 1_025, 16 << 10, (16 << 10) + 1, 64 << 10, 300_000] {
+            let payload = Vec::from_iter((0..=250).cycle().take(len));
+            a.send(to, &payload).await.unwrap();
+            assert!(message(&mut events).await == ("a".into(), payload), "{len} bytes to {to}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_sender_can_be_answered_before_it_has_joined() {
+    let ((a, mut at_a), (b, mut at_b)) =
+        (builder("a").start().await.unwrap(), builder("b").start().await.unwrap());
+    assert!(matches!(b.send("a", "").await, Err(uwasa::Error::UnknownMember(_))));
+    // The test relays a datagram from "a", and reads the answer to it.
+    let socket = tokio::net::UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    socket.send_to(b"\x08\x55\x01a\x01bask", b.addr()).await.unwrap();
+    let (from, _) = message(&mut at_b).await;
+    b.send(&from, "answer").await.unwrap();
+    let mut buffer = [0; 100];
+    let len = timeout(LONG, socket.recv(&mut buffer)).await.unwrap().unwrap();
+    socket.send_to(&buffer[..len], a.addr()).await.unwrap();
+    assert_eq!(message(&mut at_a).await, ("b".into(), b"answer".into()));
+    assert!(b.member("a").is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_endless_exchange_with_oneself_lets_a_paused_clock_advance() {
+    let (a, mut events) = builder("a").start().await.unwrap();
+    let exchange = async {
+        while a.send("a", "again").await.is_ok() {
+            message(&mut events).await;
+        }
+    };
+    timeout(Duration::from_millis(50), exchange).await.unwrap_err();
 }
 
 /// Collects the warnings of the members that the test starts.

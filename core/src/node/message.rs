@@ -1,35 +1,46 @@
 //! Messages from one application to another: docs/protocol.md, "Application messages".
+//!
+//! A short message goes in a datagram if it may. Any other waits in the [`Sender`] until the [`Receiver`] at the other end of a
+//! lasting connection has taken it, or until it is given up with a note. The caller bounds what waits: it sees each payload dropped.
+
+mod env;
+mod inflow;
+mod legacy;
+mod outflow;
+mod queue;
+mod receiver;
+mod sender;
+mod strangers;
+
+use core::net::SocketAddr;
 
 use bytes::Bytes;
 
-use super::{Node, Turn};
+use super::{Node, Turn, packet_rules};
 use crate::config::Config;
-use crate::io::{Cx, Message, StreamId};
+use crate::event::{MemberEvent, MemberEventKind};
+use crate::io::{Cx, Message, StreamId, StreamInput};
 use crate::layer::{Send, UserSend};
-use crate::msg::swim::Ack;
-use crate::note::Note;
-use crate::pool::NodeId;
-use crate::stats::DropReason;
-use crate::time::SECOND;
-use crate::wire::swim::encode_ack;
+use crate::pool::Pool;
+use crate::stats::{DropReason, bump_by};
+use crate::time::{Instant, SECOND};
+use crate::timers::TimerKind;
+use crate::wire::frames::{LONG, SHORT};
+use crate::wire::packet::PacketRules;
+use env::{DATAGRAM_OVERHEAD, Env, Route, head, take_names};
+pub use env::{MESSAGE_BYTES_MAX, RECEIVER_ROOM};
+pub(super) use env::{STREAM_TYPE, TYPE};
+use receiver::Receiver;
+use sender::Sender;
+pub use strangers::STRANGERS_MAX;
+use strangers::Strangers;
 
-/// The largest payload.
-pub const MESSAGE_BYTES_MAX: usize = 4 << 20;
-/// The most payloads on one stream.
-pub(super) const PAYLOADS_MAX: usize = 1_024;
-/// The sequence numbers of the acks with which a receiver says whether its application has room.
-pub(super) const READY: u32 = 0;
-pub(super) const BUSY: u32 = 1;
 /// Nothing tells the sender of a datagram that a queue on its way is full. So datagrams get only this burst and this rate, which
-/// ordinary buffers and lines carry, and further messages take a stream.
+/// ordinary buffers and lines carry, and further messages take a connection.
 const DATAGRAM_BURST_BYTES: u64 = 48 << 10;
 const DATAGRAM_BYTES_PER_SECOND: u64 = 128 << 10;
-/// What a datagram counts for besides its payload.
-pub(super) const DATAGRAM_OVERHEAD: usize = 128;
-/// Far above Serf's own type numbers.
-pub(super) const TYPE: u8 = 0x55;
-/// Several payloads, each after its length. It has its own type because applications of 0.1.4 expect only short ones.
-pub(super) const BULK_TYPE: u8 = 0x56;
+/// All deadlines of messages share one timer. No stream has this id.
+pub(super) const TIMER: StreamId = StreamId(0);
 
 /// Whether an application message of `len` bytes may go in a datagram. Members of 0.1.4 expect at most 1,024.
 #[must_use]
@@ -37,52 +48,111 @@ pub fn fits_datagram(config: &Config, from: &str, to: &str, len: usize) -> bool 
     len <= config.message_bytes_max(from, to).min(1_024)
 }
 
-/// `None`: a name is longer than that of any member that can receive it.
-pub(super) fn head(kind: u8, from: &str, to: &str) -> Option<Vec<u8>> {
-    let mut head = vec![kind];
-    for name in [from, to] {
-        head.push(u8::try_from(name.len()).ok()?);
-        head.extend_from_slice(name.as_bytes());
+/// A node has this state only while it has queued messages, connections or strangers.
+#[derive(Debug, Default)]
+pub(super) struct Messages {
+    sender: Sender,
+    receiver: Receiver,
+    strangers: Strangers,
+    /// When [`TIMER`] fires.
+    wake_at: Option<Instant>,
+}
+
+impl Messages {
+    pub(super) fn inbound_len(&self) -> usize {
+        self.receiver.connections_len()
     }
-    Some(head)
 }
 
 impl Node {
+    /// Runs a step of the sender or the receiver, and then sets the timer and sends the datagrams that it has asked for.
+    fn with_messages<T>(
+        &mut self,
+        turn: &mut Turn<'_>,
+        step: impl FnOnce(&mut Sender, &mut Receiver, &mut Env<'_>) -> T,
+    ) -> T {
+        let Messages { sender, receiver, strangers, wake_at } =
+            &mut **self.streams.messages.get_or_insert_default();
+        let mut env = Env {
+            now: self.now,
+            config: &self.config,
+            swim: &self.swim,
+            pool: turn.pool,
+            out: turn.out,
+            // LZW of megabytes would delay probes.
+            rules: PacketRules { compression: false, ..packet_rules(&self.config, &self.sealer) },
+            nonces: self.nonces.as_deref_mut().unwrap_or(&mut self.rng),
+            stats: &mut self.stats,
+            dialed: &mut self.streams.dialed,
+            strangers,
+            wake_at: *wake_at,
+            datagrams: Vec::new(),
+        };
+        let result = step(sender, receiver, &mut env);
+        if let Some(at) = env.wake_at.filter(|it| Some(*it) != *wake_at) {
+            if let Some(before) = wake_at.replace(at) {
+                self.timers.cancel(before, TimerKind::Stream(TIMER));
+            }
+            self.timers.add(at, TimerKind::Stream(TIMER));
+        }
+        for (to, payload) in env.datagrams {
+            self.send_datagram(&to, &payload, turn);
+        }
+        result
+    }
+
+    fn route_to(&self, name: &str, pool: &Pool) -> Option<Route> {
+        let strangers = self.streams.messages.as_ref().map(|it| &it.strangers);
+        Route::to(name, &self.swim, pool, strangers)
+    }
+
+    /// Whether this node lists a member of this name, or remembers a message from one.
+    pub(crate) fn can_address(&self, name: &str, pool: &Pool) -> bool {
+        self.route_to(name, pool).is_some()
+    }
+
     /// Sends one datagram to a member, if that is known. It changes no state but that of the nonces.
     #[doc(hidden)]
     pub fn send_to_member(&mut self, to: &str, payload: &[u8], cx: &mut Cx<'_>) {
-        let Some(node) = cx.pool.find(to).filter(|_| !self.shut_down) else { return };
+        if self.shut_down {
+            return;
+        }
         let mut scratch = cx.out.take_scratch();
         let turn = &mut Turn { pool: cx.pool, out: cx.out, scratch: &mut scratch };
-        self.send_datagram(node, payload, turn);
+        self.send_datagram(to, payload, turn);
         cx.out.return_scratch(scratch);
     }
 
-    pub(super) fn send_datagram(&mut self, node: NodeId, payload: &[u8], turn: &mut Turn<'_>) {
-        let head = head(TYPE, turn.pool.name(self.id()), turn.pool.name(node));
-        let Some((record, mut message)) = self.swim.record(node).zip(head) else { return };
+    fn send_datagram(&mut self, to: &str, payload: &[u8], turn: &mut Turn<'_>) {
+        let Some(Route { addr: Some(addr), profile, .. }) = self.route_to(to, turn.pool) else {
+            return;
+        };
+        let Some(mut message) = head(TYPE, turn.pool.name(self.id()), to) else { return };
         message.extend_from_slice(payload);
-        let to = turn.pool.profile(record.profile).socket_addr();
-        let send = UserSend { to, member: Some(record.profile), message: message.into() };
+        let send = UserSend { to: addr, member: profile, message: message.into() };
         self.send(Send::User(Box::new(send)), turn);
     }
 
     pub(crate) fn send_application_message(&mut self, to: &str, payload: Bytes, cx: &mut Cx<'_>) {
-        let node = cx.pool.find(to).filter(|it| !self.shut_down && self.swim.record(*it).is_some());
-        let Some(node) = node else {
-            return cx.out.note(|| Note::MessagesGivenUp {
-                to: to.into(),
-                count: 1,
-                failure: None,
-            });
+        let Some(route) = self.route_to(to, cx.pool).filter(|_| !self.shut_down) else {
+            return env::note_given_up(to, 1, None, cx.out);
         };
-        let is_short = fits_datagram(&self.config, cx.pool.name(self.id()), to, payload.len());
-        let is_held = self.streams.bulk.as_ref().is_some_and(|it| it.holds_back_datagrams(node));
-        if is_short && !is_held && self.admit_datagram(payload.len(), cx.now.as_nanos()) {
-            self.send_to_member(to, &payload, cx);
-        } else {
-            self.with_turn(cx, |this, turn| this.send_bulk(node, payload, is_short, turn));
+        let me = cx.pool.name(self.id());
+        let (is_own, is_short) = (to == me, fits_datagram(&self.config, me, to, payload.len()));
+        let is_busy = self.streams.messages.as_ref().is_some_and(|it| it.sender.is_busy(to));
+        let may_be_datagram = is_short && !is_own && !is_busy && route.addr.is_some();
+        if may_be_datagram && self.admit_datagram(payload.len(), cx.now.as_nanos()) {
+            return self.send_to_member(to, &payload, cx);
         }
+        self.with_turn(cx, |node, turn| {
+            node.with_messages(turn, |sender, receiver, env| {
+                if is_own {
+                    receiver.queue_own(payload, env);
+                } else {
+                    sender.send(to, if is_short { SHORT } else { LONG }, payload, env);
+                }
+            });
+        });
     }
 
     /// Charges a datagram to the burst, unless that is used up.
@@ -98,69 +168,138 @@ impl Node {
     }
 
     pub(crate) fn flush(&mut self, begins: bool) -> (usize, bool) {
+        let messages = self.streams.messages.as_mut();
         let left = self.serf.flush_events(begins)
-            + self.streams.bulk.as_mut().map_or(0, |it| it.flush(begins));
+            + messages.map_or(0, |it| it.sender.flush(begins) + it.receiver.flush_own(begins));
         (left, left > 0 && self.swim.has_peers())
     }
 
-    /// Messages have arrived on a stream. Returns false if the stream must be reset: its sender takes an orderly end for a receipt.
-    pub(super) fn on_batch(&mut self, id: StreamId, body: &[u8], turn: &mut Turn<'_>) -> bool {
-        let (mut payloads, is_busy) = (body, turn.out.is_application_busy);
-        match take_name(&mut payloads).zip(take_name(&mut payloads)) {
-            Some((from, to))
-                if to == turn.pool.name(self.id()) && (is_busy || payloads.is_empty()) =>
-            {
-                if !payloads.is_empty() {
-                    turn.out.note(|| Note::MessagesRefused { from: from.into() });
-                }
-                turn.scratch.message.clear();
-                let ack = Ack { seq_no: if is_busy { BUSY } else { READY }, payload: None };
-                encode_ack(&ack, &mut turn.scratch.message);
-                self.send_message(id, false, turn);
-                true
+    pub(crate) fn has_own_messages(&self) -> bool {
+        !self.shut_down && self.streams.messages.as_ref().is_some_and(|it| it.receiver.has_own())
+    }
+
+    pub(crate) fn deliver_own_messages(&mut self, cx: &mut Cx<'_>) {
+        self.with_turn(cx, |node, turn| {
+            node.with_messages(turn, |_, receiver, env| receiver.offer_own(env));
+        });
+    }
+
+    /// The member to which this node sends messages on that stream.
+    pub(crate) fn messages_to(&self, id: StreamId) -> Option<&str> {
+        self.streams.messages.as_ref()?.sender.member_of(id)
+    }
+
+    /// Whether the sender or the receiver owns this stream. No session has it then.
+    pub(crate) fn carries_messages(&self, id: StreamId) -> bool {
+        let messages = self.streams.messages.as_ref();
+        messages.is_some_and(|it| it.receiver.has(id) || it.sender.member_of(id).is_some())
+    }
+
+    pub(crate) fn awaits_drain(&self, id: StreamId) -> bool {
+        !self.shut_down && self.streams.messages.as_ref().is_some_and(|it| it.sender.is_blocked(id))
+    }
+
+    pub(crate) fn on_drained(&mut self, id: StreamId, cx: &mut Cx<'_>) {
+        self.with_turn(cx, |node, turn| {
+            node.with_messages(turn, |sender, _, env| sender.on_drained(id, env));
+        });
+    }
+
+    pub(super) fn on_message_stream(
+        &mut self,
+        id: StreamId,
+        event: &StreamInput<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        if let StreamInput::Data(bytes) = event {
+            bump_by(&mut self.stats.stream_bytes_in, bytes.len());
+        }
+        self.with_messages(turn, |sender, receiver, env| {
+            if receiver.has(id) {
+                receiver.on_stream(id, event, env);
+            } else {
+                sender.on_stream(id, event, env);
             }
-            names => {
-                let is_mine = names.is_some_and(|(_, to)| to == turn.pool.name(self.id()));
-                self.on_application_message(BULK_TYPE, body, turn);
-                is_mine
+        });
+    }
+
+    pub(super) fn on_message_timer(&mut self, turn: &mut Turn<'_>) {
+        let Some(messages) = &mut self.streams.messages else { return };
+        messages.wake_at = None;
+        self.with_messages(turn, |sender, receiver, env| {
+            receiver.on_timer(env);
+            sender.on_timer(env);
+        });
+        // Whatever else this state holds has a deadline.
+        self.streams.messages.take_if(|it| it.wake_at.is_none() && it.strangers.is_empty());
+    }
+
+    /// Gossip has news of members, so their messages need not wait for an attempt that is based on older knowledge.
+    pub(super) fn reroute_messages(&mut self, event: &MemberEvent, turn: &mut Turn<'_>) {
+        if self.streams.messages.is_none() || self.shut_down {
+            return;
+        }
+        self.with_messages(turn, |sender, _, env| {
+            for member in &event.members {
+                let name = env.pool.name(member.node);
+                env.strangers.forget(name);
+                sender.reroute(name, event.kind == MemberEventKind::Join, env);
             }
+        });
+    }
+
+    /// The node stops.
+    pub(super) fn abandon_messages(&mut self, turn: &mut Turn<'_>) {
+        if self.streams.messages.is_some() {
+            self.with_messages(turn, |sender, receiver, env| {
+                receiver.stop(env);
+                sender.stop(env);
+            });
+            self.streams.messages = None;
         }
     }
 
-    pub(super) fn on_application_message(
+    /// A stream has begun with [`STREAM_TYPE`]. Returns false if it must be reset: a sender of an earlier release takes an orderly
+    /// end for a receipt.
+    pub(super) fn on_greeting(
         &mut self,
-        kind: u8,
+        id: StreamId,
+        mut body: &[u8],
+        turn: &mut Turn<'_>,
+    ) -> bool {
+        let Some(from) = self.take_sender(&mut body, turn) else { return false };
+        self.with_messages(turn, |_, receiver, env| {
+            if body.is_empty() && !env.out.application.is_of_0_1_6 {
+                receiver.welcome(id, from, env);
+            } else {
+                legacy::receive(id, from, body, receiver.has_room(env), env);
+            }
+        });
+        true
+    }
+
+    /// `source` is where the datagram came from.
+    pub(super) fn on_message_datagram(
+        &mut self,
+        source: Option<SocketAddr>,
         mut body: &[u8],
         turn: &mut Turn<'_>,
     ) {
-        match take_name(&mut body).zip(take_name(&mut body)) {
-            Some((from, to)) if to == turn.pool.name(self.id()) => {
-                let whole = (kind == TYPE).then(|| core::mem::take(&mut body));
-                let parts = core::iter::from_fn(|| take_payload(&mut body)).take(PAYLOADS_MAX);
-                for payload in whole.into_iter().chain(parts) {
-                    turn.out.message(Message { from: from.into(), payload: payload.into() });
-                }
-                if !body.is_empty() {
-                    self.stats.drop(DropReason::Decode);
-                }
-            }
+        let Some(from) = self.take_sender(&mut body, turn) else { return };
+        if !env::is_alive(from, &self.swim, turn.pool) {
+            self.streams.messages.get_or_insert_default().strangers.remember(from, None, source);
+        }
+        turn.out.message(Message { from: from.into(), payload: body.into() });
+    }
+
+    /// Takes both names from the front of a message, and returns the sender's if the message is for this node.
+    fn take_sender<'a>(&mut self, body: &mut &'a [u8], turn: &Turn<'_>) -> Option<&'a str> {
+        match take_names(body) {
+            Some((from, to)) if to == turn.pool.name(self.id()) => return Some(from),
             // This node has the address of a former member.
             Some(_) => self.stats.drop(DropReason::WrongName),
             None => self.stats.drop(DropReason::Decode),
         }
+        None
     }
-}
-
-fn take_payload<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let (len, rest) = bytes.split_first_chunk()?;
-    let len =
-        usize::try_from(u32::from_be_bytes(*len)).ok().filter(|it| *it <= MESSAGE_BYTES_MAX)?;
-    let payload;
-    (payload, *bytes) = rest.split_at_checked(len)?;
-    Some(payload)
-}
-
-fn take_name<'a>(bytes: &mut &'a [u8]) -> Option<&'a str> {
-    let len = usize::from(*bytes.split_off_first()?);
-    str::from_utf8(bytes.split_off(..len)?).ok()
 }

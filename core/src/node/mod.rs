@@ -1,7 +1,6 @@
 //! [`Node`], the state machine of one cluster member. It connects the wire format to the SWIM and Serf layers.
 
 mod abridged;
-mod bulk;
 mod checkpoint;
 mod commands;
 mod facts;
@@ -294,7 +293,7 @@ impl Node {
     fn halt(&mut self, turn: &mut Turn<'_>) {
         self.shut_down = true;
         self.abort_joins(turn);
-        self.abandon_bulk(turn);
+        self.abandon_messages(turn);
         let (serf, _, mut cx) = self.serf(turn);
         serf.stop(&mut cx);
         self.carry_out(turn);
@@ -455,6 +454,7 @@ impl Node {
                 self.ripen_broadcasts();
             }
             match kind {
+                TimerKind::Stream(message::TIMER) => self.on_message_timer(turn),
                 TimerKind::Stream(id) => self.on_stream_timeout(id, turn),
                 TimerKind::Broadcast(op) if self.joins.asked.contains_key(&op) => {
                     self.try_next_seed(op, turn);
@@ -526,7 +526,12 @@ impl Node {
                 match action {
                     Action::Trace(trace) => turn.out.trace(trace),
                     Action::Note(note) => turn.out.note(|| *note),
-                    Action::Event(event) => turn.out.event(event),
+                    Action::Event(event) => {
+                        if let Event::Members(change) = &event {
+                            self.reroute_messages(change, turn);
+                        }
+                        turn.out.event(event);
+                    }
                     Action::Send(send) => self.send(send, turn),
                     Action::Upcall(upcall) => {
                         let (serf, swim, mut cx) = self.serf(turn);

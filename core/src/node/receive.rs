@@ -92,7 +92,7 @@ impl Node {
             Some(MessageType::Suspect) => swim::decode_suspect(body).map(drop),
             Some(MessageType::Dead) => swim::decode_dead(body).map(drop),
             Some(MessageType::User) => {
-                self.on_user_message(body, turn);
+                self.on_user_message(Some(from), body, turn);
                 Ok(())
             }
             Some(
@@ -198,16 +198,19 @@ impl Node {
         swim.on_indirect_ping(request, &mut cx);
     }
 
-    /// A message of the Serf layer, by datagram or by stream.
-    pub(super) fn on_user_message(&mut self, message: &[u8], turn: &mut Turn<'_>) {
+    /// A message of the Serf layer, by stream or in a datagram from `source`.
+    pub(super) fn on_user_message(
+        &mut self,
+        source: Option<SocketAddr>,
+        message: &[u8],
+        turn: &mut Turn<'_>,
+    ) {
         let Some((&number, body)) = message.split_first() else {
             self.stats.drop(DropReason::Empty);
             return;
         };
-        if matches!(number, super::message::TYPE | super::message::BULK_TYPE)
-            && turn.out.accepts_messages()
-        {
-            return self.on_application_message(number, body, turn);
+        if number == super::message::TYPE && turn.out.accepts_messages() {
+            return self.on_message_datagram(source, body, turn);
         }
         let kind = SerfMessageType::from_byte(number);
         let bytes = message.len();

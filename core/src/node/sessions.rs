@@ -33,8 +33,6 @@ pub(super) enum Role {
     Rejoin { to: SocketAddr },
     /// We ping such a member by name, before we join it.
     Recall { to: SocketAddr },
-    /// We send application messages.
-    Bulk { node: NodeId },
     /// A peer opened it.
     Inbound,
     /// A peer opened it and has its reply, but has not finished yet.
@@ -72,7 +70,7 @@ impl Role {
                 Purpose::Join
             }
             Self::Inbound => Purpose::Inbound,
-            Self::Closing { .. } | Self::Bulk { .. } => return None,
+            Self::Closing { .. } => return None,
         })
     }
 }
@@ -116,7 +114,7 @@ pub(crate) struct Streams {
     pub(super) buffered: usize,
     /// Only embedded members have them, and those make no checkpoints.
     #[serde(skip)]
-    pub(super) bulk: Option<Box<super::bulk::Bulk>>,
+    pub(super) messages: Option<Box<super::message::Messages>>,
     /// When the application's datagrams so far will have left at their allowed rate, in nanoseconds.
     #[serde(skip)]
     pub(super) datagrams_paid_at: u64,
@@ -135,7 +133,6 @@ impl Streams {
             | Role::Recall { .. }
             | Role::Heal { .. }
             | Role::Rejoin { .. }
-            | Role::Bulk { .. }
             | Role::Inbound
             | Role::Closing { .. } => None,
         })
@@ -147,7 +144,6 @@ impl Streams {
                 held.push(node);
             }
         }
-        self.bulk.iter().for_each(|it| it.hold_names(held));
     }
 
     /// Seeds that are waited for.
@@ -157,10 +153,11 @@ impl Streams {
         self.sessions.values().filter(|session| seeds(session.role)).count()
     }
 
-    /// Sessions that peers opened.
+    /// Streams that peers opened.
     pub(super) fn inbound_len(&self) -> usize {
         let opened = |role| matches!(role, Role::Inbound | Role::Closing { .. });
         self.sessions.values().filter(|session| opened(session.role)).count()
+            + self.messages.as_ref().map_or(0, |it| it.inbound_len())
     }
 
     /// Push/pulls that were answered and are not over.

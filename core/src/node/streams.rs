@@ -5,8 +5,7 @@
 
 use core::net::SocketAddr;
 
-use super::bulk::Ending;
-use super::message::BULK_TYPE;
+use super::message::STREAM_TYPE;
 use super::sessions::{Role, Sender, Session};
 use super::{Node, Turn, packet_rules};
 use crate::command::JoinFailure;
@@ -27,7 +26,7 @@ use crate::wire::swim;
 const PUSH_PULLS_MAX: usize = 127;
 /// Bytes of incomplete messages kept over all streams that peers opened.
 const BUFFERED_BYTES_MAX: usize = 256 * 1_024 * 1_024;
-/// So many further bytes renew the deadline of a stream that may carry application messages. A mere trickle does not.
+/// So many further bytes renew the deadline of a stream that may carry the messages of an earlier release. A mere trickle does not.
 const PROGRESS_BYTES: usize = 1_024;
 
 impl Node {
@@ -100,6 +99,9 @@ impl Node {
     }
 
     pub(super) fn on_stream(&mut self, id: StreamId, event: StreamInput<'_>, turn: &mut Turn<'_>) {
+        if self.carries_messages(id) {
+            return self.on_message_stream(id, &event, turn);
+        }
         match event {
             StreamInput::Accepted { from: _ } => self.on_accepted(id, turn),
             StreamInput::Connected => self.on_connected(id, turn),
@@ -111,9 +113,7 @@ impl Node {
             StreamInput::Finished => {
                 self.note_broken(id, JoinFailure::Closed, None, turn);
                 let Some(role) = self.close(id) else { return };
-                if let Role::Bulk { node } = role {
-                    self.end_bulk(node, Ending::Finished, turn);
-                } else if !matches!(role, Role::Closing { .. }) {
+                if !matches!(role, Role::Closing { .. }) {
                     // It ended before its message was complete.
                     turn.out.stream(id, &StreamAction::Reset);
                     self.on_session_failed(role, JoinFailure::Closed, turn);
@@ -155,8 +155,6 @@ impl Node {
         if let Some(role) = self.close(id) {
             turn.out.stream(id, &StreamAction::Reset);
             self.on_session_failed(role, JoinFailure::TimedOut, turn);
-        } else {
-            self.end_rest(id, turn);
         }
     }
 
@@ -197,7 +195,6 @@ impl Node {
                 self.renew_deadline(id);
                 self.send_state(id, true, role.is_join(), turn);
             }
-            Role::Bulk { node } => self.write_bulk(id, node, turn),
             Role::Inbound | Role::Closing { .. } => {}
         }
     }
@@ -208,10 +205,7 @@ impl Node {
     }
 
     fn renew_deadline(&mut self, id: StreamId) {
-        self.set_deadline(id, self.now + self.config.tcp_timeout);
-    }
-
-    pub(super) fn set_deadline(&mut self, id: StreamId, deadline: Instant) {
+        let deadline = self.now + self.config.tcp_timeout;
         if let Some(session) = self.streams.sessions.get_mut(&id) {
             self.timers.cancel(session.deadline, TimerKind::Stream(id));
             session.deadline = deadline;
@@ -322,10 +316,6 @@ impl Node {
     fn on_stream_message(&mut self, id: StreamId, message: &StreamMessage, turn: &mut Turn<'_>) {
         let dialed = self.streams.sessions.get(&id).and_then(|it| it.to);
         let Some(role) = self.close(id) else { return };
-        if let Role::Bulk { node } = role {
-            turn.out.stream(id, &StreamAction::Reset);
-            return self.end_bulk(node, self.ending_of(message), turn);
-        }
         let crowded = self.streams.push_pulls_len() >= PUSH_PULLS_MAX;
         let accepted = match (role, message.kind()) {
             (Role::Inbound, MessageType::PushPull) if crowded => {
@@ -360,6 +350,7 @@ impl Node {
         // What the message changed is told before the stream ends or a join is reported done.
         self.carry_out(turn);
         match (accepted, role) {
+            (true, Role::Inbound) if self.carries_messages(id) => {}
             (true, Role::Inbound) => {
                 self.finish_reply(id, message.kind() == MessageType::PushPull, turn);
             }
@@ -413,7 +404,6 @@ impl Node {
             Role::Ping { .. }
             | Role::Seek { .. }
             | Role::Heal { .. }
-            | Role::Bulk { .. }
             | Role::Inbound
             | Role::Closing { .. }
             | Role::Reconnect => {}
@@ -441,7 +431,6 @@ impl Node {
             }
             Role::Seed { op, to } => self.on_seed_pinged(op, to, None, turn),
             Role::Recall { to } => self.on_recalled(to, None, turn),
-            Role::Bulk { node } => self.end_bulk(node, Ending::Failed(failure), turn),
             Role::Reconnect | Role::Heal { .. } => self.push_pull_ended(true, true, false, turn),
             Role::Rejoin { to } => {
                 self.push_pull_ended(true, true, false, turn);
@@ -501,11 +490,11 @@ impl Node {
             self.stats.drop(DropReason::Decode);
             return false;
         };
-        if let ([BULK_TYPE, batch @ ..], true) = (message, turn.out.accepts_messages()) {
-            return self.on_batch(id, batch, turn);
+        if let ([STREAM_TYPE, body @ ..], true) = (message, turn.out.accepts_messages()) {
+            return self.on_greeting(id, body, turn);
         }
         if !message.is_empty() {
-            self.on_user_message(message, turn);
+            self.on_user_message(None, message, turn);
         }
         true
     }
@@ -559,7 +548,7 @@ impl Node {
     }
 
     /// What a reply that did not lead to a merge says about the seed.
-    pub(super) fn join_failure(&self, message: &StreamMessage) -> JoinFailure {
+    fn join_failure(&self, message: &StreamMessage) -> JoinFailure {
         let why = if message.kind() == MessageType::Err {
             swim::decode_error_reply(message.body()).ok().map(|reply| reply.error.into())
         } else {

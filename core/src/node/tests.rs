@@ -7,6 +7,7 @@ mod hostile;
 mod joins;
 mod mass_failure;
 mod members;
+mod messages;
 mod models;
 mod newcomers;
 mod order;
@@ -55,6 +56,7 @@ enum Delivery {
     Data { id: StreamId, bytes: Vec<u8> },
     Finished { id: StreamId },
     Failed { id: StreamId },
+    Drained { id: StreamId },
 }
 
 /// A few nodes and the wire between them; node `i` is `n{i}` at 10.0.0.`i`.
@@ -72,6 +74,8 @@ struct Wire {
     done: Vec<(usize, OpId, Result<Reply, OpError>)>,
     traces: Vec<(usize, Trace)>,
     notes: Vec<Note>,
+    /// The receiver, the sender and the length of each application message.
+    messages: Vec<(usize, String, usize)>,
     /// Events and answers in the order they came out.
     order: Vec<Told>,
     datagrams: u64,
@@ -126,6 +130,7 @@ impl Wire {
             done: Vec::new(),
             traces: Vec::new(),
             notes: Vec::new(),
+            messages: Vec::new(),
             order: Vec::new(),
             datagrams: 0,
             commands: 0,
@@ -194,6 +199,8 @@ impl Wire {
     fn drain(&mut self, from: usize) {
         let mut out = core::mem::take(&mut self.out);
         self.notes.extend(core::iter::from_fn(|| out.take_note()));
+        let messages = core::iter::from_fn(|| out.take_message());
+        self.messages.extend(messages.map(|it| (from, it.from, it.payload.len())));
         while let Some(output) = out.pop() {
             match output {
                 Output::Datagram { to, bytes } => {
@@ -239,6 +246,9 @@ impl Wire {
                 None => self.deliver(from, Delivery::Failed { id }),
             }
             return;
+        }
+        if self.nodes[from].as_ref().is_some_and(|it| it.awaits_drain(id)) {
+            self.deliver(from, Delivery::Drained { id });
         }
         let Some(&(to, theirs)) = self.peers.get(&(from, id)) else { return };
         let delivery = match action {
@@ -293,6 +303,15 @@ impl Wire {
             }
             Delivery::Finished { id } => {
                 self.input(to, Input::Stream { id, event: StreamInput::Finished });
+            }
+            Delivery::Drained { id } => {
+                if let Some(node) = self.nodes[to].as_mut().filter(|it| it.awaits_drain(id)) {
+                    node.on_drained(
+                        id,
+                        &mut Cx { now: self.now, pool: &mut self.pool, out: &mut self.out },
+                    );
+                    self.drain(to);
+                }
             }
             Delivery::Failed { id } => {
                 let event = StreamInput::Failed(StreamFailure::Refused);

@@ -10,6 +10,7 @@
 //! | [`lzw`], [`seal`] | compression and AES-GCM |
 //! | [`packet`] | the datagram pipeline: label, seal, checksum, compression, compound |
 //! | [`stream`] | framing of the one message a stream carries |
+//! | `frames` | the frames on a connection for application messages |
 //! | `told` | a cache of encoded member lists, shared by the nodes of one process |
 //!
 //! Nothing here keeps protocol state, and nothing read from the network can panic, recurse or allocate beyond a
@@ -18,6 +19,8 @@
 #![cfg_attr(not(test), deny(clippy::indexing_slicing))]
 
 pub mod coordinate;
+#[doc(hidden)]
+pub mod frames;
 pub mod lzw;
 pub mod msgpack;
 pub mod packet;

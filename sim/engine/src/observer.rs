@@ -110,7 +110,16 @@ impl Driver {
 /// A method of a node that takes no [`Input`].
 #[derive(Clone, Copy, Debug)]
 pub enum Call<'a> {
-    Message { to: &'a str, payload: &'a [u8] },
+    Message {
+        to: &'a str,
+        payload: &'a [u8],
+    },
+    /// A message that the node may queue. [`Call::Message`] is always a datagram.
+    Send {
+        to: &'a str,
+        payload: &'a [u8],
+    },
+    Drained(uwasa_core::io::StreamId),
     TestPath(NodeId),
     PingUnsent,
     MoveTo(SocketAddr),

@@ -9,7 +9,7 @@ use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_engine::world::application::Context;
 use uwasa_sim_engine::world::guest::Checked;
-use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
+use uwasa_sim_scenario::{Degradation, FaultKind, Nanos, NodeIndex, Scenario};
 
 use crate::invariants::fault_spans;
 
@@ -19,7 +19,7 @@ const LOSS_PPM_MAX: u32 = 20_000;
 const BANDWIDTH_MIN: u64 = 128 << 10;
 /// The transfers of a simulated host take turns in chunks of this size, and it has at most this many.
 const CHUNK_BYTES: u32 = 16 << 10;
-const STREAMS_MAX: u32 = 64;
+const STREAMS_MAX: u32 = 256;
 
 /// The messages from one host to another that must still arrive.
 #[derive(Default)]
@@ -51,6 +51,7 @@ impl Debt {
 
 pub(crate) struct Arrivals {
     hosts: BTreeMap<String, NodeIndex>,
+    /// When each fault of the scenario begins and ends.
     faults: Vec<(Nanos, Nanos)>,
     debts: BTreeMap<(NodeIndex, NodeIndex), Debt>,
     /// When the debts are checked next.
@@ -63,6 +64,32 @@ fn fingerprint(payload: &[u8]) -> u64 {
     let (mut hasher, len) = (DefaultHasher::new(), payload.len());
     (len, &payload[..len.min(64)], &payload[len.saturating_sub(64)..]).hash(&mut hasher);
     hasher.finish()
+}
+
+/// Whether a fault strikes one of two hosts, or the link between them.
+fn concerns(fault: &FaultKind, (one, other): (NodeIndex, NodeIndex)) -> bool {
+    if let FaultKind::Partition { groups, .. } = fault {
+        let group = |host| groups.iter().position(|it| it.contains(&host));
+        return group(one) != group(other);
+    }
+    if let FaultKind::Cut { from, to, .. } | FaultKind::Degrade(Degradation { from, to, .. }) =
+        fault
+    {
+        let has = |hosts: &Option<Vec<_>>, host| hosts.as_ref().is_none_or(|it| it.contains(&host));
+        return has(from, one) && has(to, other) || has(from, other) && has(to, one);
+    }
+    fault.nature().nodes.is_none_or(|it| it.contains(&one) || it.contains(&other))
+}
+
+/// The end of the last fault that has begun and concerns this pair.
+fn calm_from(
+    spans: &[(Nanos, Nanos)],
+    pair: (NodeIndex, NodeIndex),
+    context: &Context<'_>,
+) -> Nanos {
+    let begun =
+        spans.iter().zip(&context.scenario.faults).filter(|it| it.0.0 <= context.fabric.now);
+    begun.filter(|it| concerns(&it.1.kind, pair)).map(|it| it.0.1).max().unwrap_or(0)
 }
 
 /// Whether the sender shows the receiver as alive at its present address, and a good line connects them.
@@ -108,11 +135,6 @@ impl Arrivals {
         }
     }
 
-    /// The end of the last fault that has begun.
-    fn calm_from(&self, now: Nanos) -> Nanos {
-        self.faults.iter().filter(|it| it.0 <= now).map(|it| it.1).max().unwrap_or(0)
-    }
-
     pub(crate) fn on_accepted(
         &mut self,
         from: NodeIndex,
@@ -127,7 +149,10 @@ impl Arrivals {
         };
         let may_be_lost = context.fabric.topology.link(from, to).loss_ppm > 0
             && fits_datagram(&scenario.config, scenario.protocol_name(from), name, payload.len());
-        if may_be_lost || self.calm_from(now) >= now || !is_reachable((from, to), context) {
+        if may_be_lost
+            || calm_from(&self.faults, (from, to), context) >= now
+            || !is_reachable((from, to), context)
+        {
             return;
         }
         let debt = self
@@ -163,11 +188,11 @@ impl Arrivals {
         context: &Context<'_>,
     ) {
         let (now, scenario) = (context.fabric.now, context.scenario);
-        let (calm_from, timeout) =
-            (self.calm_from(now), duration_nanos(scenario.config.tcp_timeout));
+        let timeout = duration_nanos(scenario.config.tcp_timeout);
         // All that the sender may queue can be ahead of a message on its line.
         let line = (BYTES_MAX as u64 * SECOND).checked_div(scenario.network.bandwidth).unwrap_or(0);
         self.debts.retain(|&(from, to), debt| {
+            let calm_from = calm_from(&self.faults, (from, to), context);
             if calm_from > 0 {
                 debt.messages.retain(|_, times| {
                     times.retain(|at| *at > calm_from);
@@ -181,7 +206,7 @@ impl Arrivals {
             let is_held = is_held(from, scenario.protocol_name(to)) || context.fabric.uplinks.backlog(from, now) > 0;
             if let Some(fate) = debt.judge(now, is_held, timeout.max(10 * SECOND), 12 * timeout.max(10 * SECOND) + 2 * line) {
                 let ([from, to], at) = ([from, to].map(|it| scenario.node_name(it)), at / SECOND);
-                let text = format!("a message from {from} to {to}, accepted at {at} s, {fate} without a fault. This is a bug in uwasa");
+                let text = format!("a message from {from} to {to}, accepted at {at} s, {fate} without a fault of either host or their link. This is a bug in uwasa");
                 self.finding.exercised = 1;
                 self.finding.first.get_or_insert((now, text));
             }
@@ -194,7 +219,26 @@ impl Arrivals {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_scenario::Transport;
+
     use super::*;
+
+    #[test]
+    fn the_faults_of_other_hosts_excuse_nothing() {
+        let cut = |from, to| FaultKind::Cut { from, to, transport: Transport::Tcp };
+        for (fault, is_excused) in [
+            (FaultKind::Crash { nodes: vec![2] }, false),
+            (FaultKind::Crash { nodes: vec![1, 2] }, true),
+            (FaultKind::Partition { groups: vec![vec![0, 1], vec![2]], one_way: false }, false),
+            (FaultKind::Partition { groups: vec![vec![1], vec![0, 2]], one_way: true }, true),
+            (cut(Some(vec![0]), Some(vec![2])), false),
+            (cut(None, Some(vec![2])), false),
+            (cut(Some(vec![1]), None), true),
+            (FaultKind::Ring { reach: 1 }, true),
+        ] {
+            assert_eq!(concerns(&fault, (0, 1)), is_excused, "{fault:?}");
+        }
+    }
 
     #[test]
     fn a_message_is_lost_after_its_sender_lets_go_and_stuck_if_it_never_does() {

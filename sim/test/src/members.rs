@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uwasa_app::Member;
 use uwasa_app::runtime::View;
 use uwasa_core::collections::Order as _;
+use uwasa_core::internal;
 use uwasa_core::node::{MemberView, Node};
 use uwasa_core::pool::{Pool, Profile};
 
@@ -55,5 +56,9 @@ impl View for NodeView<'_> {
 
     fn member(&self, name: &str) -> Option<Member> {
         self.node.member(self.pool.find(name)?, self.pool).map(|it| self.convert(it))
+    }
+
+    fn can_address(&self, name: &str) -> bool {
+        internal::can_address(self.node, name, self.pool)
     }
 }

@@ -115,6 +115,29 @@ fn heavy_loss_slows_a_transfer_by_each_segment() {
     simulation.always("it takes long", early).run().unwrap().assert_passed();
 }
 
+#[test]
+fn the_full_queues_of_dead_members_delay_no_message_to_a_healthy_one() {
+    let crash = "fault = [{ at = '9s', crash = ['host3', 'host4', 'host5', 'host6'] }]";
+    let scenario = format!("title = 't'\nduration = '20s'\nnodes = 6\n{crash}");
+    let send = |_: &mut Inbox, cx: &mut Context<'_>| {
+        if cx.name() == "host1" {
+            for to in ["host3", "host4", "host5", "host6"] {
+                while cx.send(to, vec![0; 4 << 20]).is_ok() {}
+            }
+            cx.send("host2", [0; 50_000]).expect("its share");
+        }
+    };
+    let check = |it: &Cluster<'_, Inbox>| match it.node("host2") {
+        Some(host) if host.messages == 0 && it.now() > 11_100 * SECOND / 1_000 => {
+            Err("none".into())
+        }
+        Some(_) | None => Ok(()),
+    };
+    let simulation = Simulation::new(scenario, |_| Inbox::default());
+    let simulation = simulation.calls(10 * SECOND..11 * SECOND, SECOND, send);
+    simulation.always("it arrives at once", check).run().unwrap().assert_passed();
+}
+
 /// The simulator itself checks that promise.
 #[test]
 fn accepted_messages_arrive_between_random_faults() {

@@ -5,11 +5,84 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 use uwasa_core::command::{Command, OpError, Reply};
+use uwasa_core::event::Event;
+use uwasa_core::internal;
+use uwasa_core::io::{Input, Message, StreamId, StreamInput};
+use uwasa_core::pool::Pool;
 
 use super::requests::Call;
-use super::{Handle, Request};
+use super::streams::StreamEvent;
+use super::{Driver, Flow, Handle, Request};
 
 const FLUSH_POLL: Duration = Duration::from_millis(20);
+
+/// Gets all events and application messages, on the driver's task. It must not block. It is dropped with the driver.
+pub trait Listener: Send {
+    fn on_event(&mut self, event: &Event, pool: &Pool);
+    fn on_message(&mut self, message: Message);
+    /// Whether the senders of messages must wait.
+    fn is_busy(&self) -> bool {
+        false
+    }
+    /// The cost of the unread messages for which senders must wait.
+    fn backlog(&self) -> u64 {
+        if self.is_busy() { internal::RECEIVER_ROOM } else { 0 }
+    }
+}
+
+impl Driver {
+    pub(super) fn tell_backlog(&mut self) {
+        if let Some(listener) = &self.listener {
+            internal::set_application_backlog(&mut self.out, listener.backlog());
+        }
+    }
+
+    pub(super) fn hand_over_messages(&mut self) {
+        let mut has_any = false;
+        while let Some((listener, message)) = self.listener.as_mut().zip(self.out.take_message()) {
+            listener.on_message(message);
+            has_any = true;
+        }
+        if has_any {
+            self.tell_backlog();
+        }
+    }
+
+    pub(super) fn deliver_own_messages(&mut self) -> Flow {
+        if !internal::has_own_messages(&self.node) {
+            return Flow::On;
+        }
+        self.call_node(&internal::deliver_own_messages, &|_, _, _| ())
+    }
+
+    /// Writes and reads a connection for application messages once.
+    pub(super) fn serve_link(&mut self, id: StreamId, buffer: &mut [u8]) -> Flow {
+        let Some(link) = self.streams.links.open.get_mut(&id) else { return Flow::On };
+        // A receipt may have arrived before the reset that makes a write fail.
+        let (is_drained, bytes) = match (link.flush(), link.read(buffer)) {
+            (flushed, Ok(Some(bytes))) if !bytes.is_empty() => {
+                (flushed.unwrap_or(false), Some(bytes))
+            }
+            (Ok(is_drained), Ok(bytes)) => (is_drained, bytes),
+            (Err(error), _) | (_, Err(error)) => {
+                return self.on_stream_event(StreamEvent::Failed { id, error }, &mut []);
+            }
+        };
+        if link.is_over() {
+            self.streams.links.open.remove(&id);
+        }
+        let mut flow = Flow::On;
+        if is_drained && internal::awaits_drain(&self.node, id) {
+            flow =
+                self.call_node(&|node, cx| internal::stream_drained(node, id, cx), &|_, _, _| ());
+        }
+        match bytes.filter(|_| flow == Flow::On) {
+            Some([]) => self.feed(Input::Stream { id, event: StreamInput::Finished }),
+            Some(bytes) => self.feed(Input::Stream { id, event: StreamInput::Data(bytes) }),
+            None => flow,
+        }
+    }
+}
 
 impl Handle {
     /// Queues a command, and does not wait for its result. False once the driver has ended.

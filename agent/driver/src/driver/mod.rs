@@ -39,8 +39,8 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::event::{Event, EventMember};
 use uwasa_core::internal::Sweeps;
-use uwasa_core::internal::transfer_to;
-use uwasa_core::io::{Cx, Input, Message, OpId, Outbox, Output, QueryId, StreamAction};
+use uwasa_core::internal::carries_messages;
+use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, QueryId};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool, Profile};
@@ -57,6 +57,7 @@ use crate::sockets::canonical;
 use crate::task;
 use disk::Disk;
 pub use disk::open as open_snapshot;
+pub use embedded::Listener;
 use flight::Flight;
 pub use flight::{FlightError, FlightFile, FlightGuard, FlightSettings};
 use keys::KeyringFile;
@@ -104,16 +105,6 @@ pub struct Start {
 /// A socket or the snapshot cannot be used.
 pub fn start(start: Start) -> io::Result<Handle> {
     start_with(start, None)
-}
-
-/// Gets all events and application messages, on the driver's task. It must not block. It is dropped with the driver.
-pub trait Listener: Send {
-    fn on_event(&mut self, event: &Event, pool: &Pool);
-    fn on_message(&mut self, message: Message);
-    /// Whether the senders of messages must wait.
-    fn is_busy(&self) -> bool {
-        false
-    }
 }
 
 /// As [`start`].
@@ -295,21 +286,25 @@ impl Driver {
         buffer: &mut [u8],
     ) -> Flow {
         let (mut next, begun) = (request, Clock::now());
+        self.tell_backlog();
         for _ in 0..BATCH {
             let Some(request) = next.take().or_else(|| requests.try_recv().ok()) else { break };
             if let end @ Flow::End(_) = self.on_call(request) {
                 return end;
             }
         }
+        if let end @ Flow::End(_) = self.deliver_own_messages() {
+            return end;
+        }
         if let Some(accepted) = self.streams.try_accept()
-            && let end @ Flow::End(_) = self.on_stream_event(accepted)
+            && let end @ Flow::End(_) = self.on_stream_event(accepted, buffer)
         {
             return end;
         }
         let (mut next, start) = (event, Clock::now());
         for _ in 0..BATCH {
             let Some(event) = next.take().or_else(|| self.streams.try_next()) else { break };
-            if let end @ Flow::End(_) = self.on_stream_event(event) {
+            if let end @ Flow::End(_) = self.on_stream_event(event, buffer) {
                 return end;
             }
             // Pings must not wait for the encryption of many large messages.
@@ -411,9 +406,6 @@ impl Driver {
         }
         self.evidence.observe_with(&self.node, &self.pool, source, &self.out);
         self.tell_notes(from);
-        while let Some((listener, message)) = self.listener.as_mut().zip(self.out.take_message()) {
-            listener.on_message(message);
-        }
         self.drain()
     }
 
@@ -437,6 +429,7 @@ impl Driver {
         let mut flow = Flow::On;
         let now = self.now();
         let mut news = Vec::new();
+        self.hand_over_messages();
         while let Some(output) = self.out.pop() {
             if let (Some(listener), Output::Event(event)) = (&mut self.listener, &output) {
                 listener.on_event(event, &self.pool);
@@ -456,10 +449,11 @@ impl Driver {
                         }
                     }
                 }
-                Output::Stream { id, action: StreamAction::Dial { to } }
-                    if transfer_to(&self.node, id).is_some() =>
+                Output::Stream { id, action }
+                    if self.streams.links.open.contains_key(&id)
+                        || carries_messages(&self.node, id) =>
                 {
-                    self.streams.dial_transfer(id, to);
+                    self.streams.act_on_link(id, &action, &self.narrator);
                 }
                 Output::Stream { id, action } => self.streams.act(id, &action, &self.narrator),
                 Output::Event(event) => match event_of(event, &self.pool) {

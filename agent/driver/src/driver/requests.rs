@@ -431,7 +431,7 @@ impl Driver {
         flow
     }
 
-    pub(super) fn on_stream_event(&mut self, event: StreamEvent) -> Flow {
+    pub(super) fn on_stream_event(&mut self, event: StreamEvent, buffer: &mut [u8]) -> Flow {
         match event {
             StreamEvent::Accepted { stream, from } => {
                 if self.narrator.peer_errors.may_log(Level::DEBUG) {
@@ -439,7 +439,7 @@ impl Driver {
                 }
                 self.narrator.counters.tcp_accept.increment(1);
                 if self.listener.is_some() {
-                    // The sender of application messages takes an orderly end for a receipt.
+                    // A sender of an earlier release takes an orderly end for a receipt.
                     reset_on_close(&stream, true);
                 }
                 let id = self.streams.accept(stream, from);
@@ -450,14 +450,12 @@ impl Driver {
                 self.streams.connected(id, local);
                 self.feed(Input::Stream { id, event: StreamInput::Connected })
             }
-            StreamEvent::Progressed { id } => {
-                let cx = Cx { now: self.now(), pool: &mut self.pool, out: &mut self.out };
-                internal::transfer_progressed(&mut self.node, id, &cx);
+            StreamEvent::Detached { id, stream } => {
+                self.streams.attach(id, stream);
                 Flow::On
             }
+            StreamEvent::Ready { id } => self.serve_link(id, buffer),
             StreamEvent::Data { id, bytes } => {
-                let is_busy = self.listener.as_ref().is_some_and(|it| it.is_busy());
-                internal::set_application_busy(&mut self.out, is_busy);
                 self.feed(Input::Stream { id, event: StreamInput::Data(&bytes) })
             }
             StreamEvent::Finished { id } => {

@@ -1,6 +1,6 @@
 //! Byte streams of the node: one task each, which ends by itself, with a reset, or when the peer is silent too long.
 
-mod transfer;
+mod links;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,6 +22,7 @@ use uwasa_core::io::{StreamAction, StreamFailure, StreamId};
 use super::narrate::Narrator;
 use crate::sockets::canonical;
 use crate::task;
+use links::Links;
 use uwasa_platform_runtime::errors::os_text;
 
 /// Chunks that wait for the node over all streams; streams are not read further meanwhile.
@@ -48,8 +49,10 @@ pub(super) enum StreamEvent {
     Connected { id: StreamId, local: Option<SocketAddr> },
     /// Bytes came.
     Data { id: StreamId, bytes: Bytes },
-    /// The network has taken more of a transfer.
-    Progressed { id: StreamId },
+    /// Its task hands over the socket of a connection for application messages.
+    Detached { id: StreamId, stream: TcpStream },
+    /// Such a connection can be read or written.
+    Ready { id: StreamId },
     /// The peer sends no more.
     Finished { id: StreamId },
     /// It is over, by an error of the system.
@@ -62,6 +65,7 @@ pub(super) enum StreamEvent {
 enum StreamCommand {
     Send(Bytes, Duration),
     Finish,
+    Detach,
 }
 
 /// A stream with a task.
@@ -91,6 +95,7 @@ pub(super) struct Streams {
     held_max: usize,
     tcp_timeout: Duration,
     open: BTreeMap<StreamId, Open>,
+    pub(super) links: Links,
     sender: mpsc::Sender<StreamEvent>,
     events: mpsc::Receiver<StreamEvent>,
     /// What went wrong with dialed streams, in Go's words, for the answer to a join.
@@ -113,6 +118,7 @@ impl Streams {
             tcp_timeout,
             held_max: kept_max.saturating_add(SURPLUS),
             open: BTreeMap::new(),
+            links: Links::new(),
             sender,
             events,
             troubles: BTreeMap::new(),
@@ -126,12 +132,14 @@ impl Streams {
                 tokio::select! {
                     biased;
                     Some(event) = self.events.recv() => return event,
+                Some(id) = self.links.rung.recv() => return StreamEvent::Ready { id },
                     () = sleep_until(resume) => self.resume = None,
                 }
             }
             tokio::select! {
                 biased;
                 Some(event) = self.events.recv() => return event,
+                Some(id) = self.links.rung.recv() => return StreamEvent::Ready { id },
                 accepted = self.listener.accept(), if self.held < self.held_max => match accepted {
                     Ok((stream, from)) => return StreamEvent::Accepted { stream, from: canonical(from) },
                     Err(error) => self.accept_failed(&error),
@@ -168,7 +176,8 @@ impl Streams {
 
     /// What has happened already.
     pub(super) fn try_next(&mut self) -> Option<StreamEvent> {
-        self.events.try_recv().ok()
+        let event = self.events.try_recv().ok();
+        event.or_else(|| Some(StreamEvent::Ready { id: self.links.rung.try_recv().ok()? }))
     }
 
     /// From now on peers open streams there.
@@ -177,14 +186,18 @@ impl Streams {
     }
 
     /// Takes in a stream that a peer opened; its number.
-    pub(super) fn accept(&mut self, stream: TcpStream, from: SocketAddr) -> StreamId {
+    pub(super) fn accept(&mut self, mut stream: TcpStream, from: SocketAddr) -> StreamId {
         let id = StreamId(2 * self.accepted + 1);
         self.accepted += 1;
         self.held += 1;
         let (commands, events) = self.enter(id, from, false);
         self.connected(id, stream.local_addr().ok().map(canonical));
         task::spawn(async move {
-            carry(id, stream, commands, &events).await;
+            if carry(id, &mut stream, commands, &events).await == Some(Wrote::Detach) {
+                let _ = events.send(StreamEvent::Detached { id, stream }).await;
+            } else {
+                drop(stream);
+            }
             let _ = events.send(StreamEvent::Gone { id }).await;
         });
         id
@@ -213,6 +226,50 @@ impl Streams {
         }
     }
 
+    /// The same for a connection that carries application messages.
+    pub(super) fn act_on_link(
+        &mut self,
+        id: StreamId,
+        action: &StreamAction<'_>,
+        narrator: &Narrator,
+    ) {
+        match *action {
+            StreamAction::Dial { to } => {
+                self.links.entry(id);
+                // It does not count as dialed, because its troubles are not those of a join.
+                let (commands, events) = self.enter(id, to, false);
+                task::spawn(async move {
+                    if let Some((stream, _)) = connect(id, to, commands, &events).await {
+                        let _ = events.send(StreamEvent::Detached { id, stream }).await;
+                    }
+                    let _ = events.send(StreamEvent::Gone { id }).await;
+                });
+            }
+            StreamAction::Send(bytes) => {
+                narrator.counters.tcp_sent.increment(bytes.len() as u64);
+                if let Some(open) =
+                    self.open.get(&id).filter(|_| !self.links.open.contains_key(&id))
+                {
+                    // The node has only now learned what this accepted stream is for. A task that has ended has reported why.
+                    let _ = open.commands.try_send(StreamCommand::Detach);
+                }
+                self.links.entry(id).send(bytes);
+            }
+            StreamAction::Finish => self.links.entry(id).finish(),
+            StreamAction::Reset => {
+                self.links.open.remove(&id);
+                self.open.remove(&id);
+            }
+        }
+    }
+
+    /// A task has handed over its socket. If the node has given up the connection meanwhile, that closes it.
+    pub(super) fn attach(&mut self, id: StreamId, stream: TcpStream) {
+        if let Some(link) = self.links.open.get_mut(&id) {
+            link.attach(stream);
+        }
+    }
+
     /// Whatever ends a dialed stream before its time, in Go's words.
     pub(super) fn take_trouble(&mut self, to: SocketAddr) -> Option<String> {
         self.troubles.remove(&to)
@@ -227,6 +284,7 @@ impl Streams {
 
     /// Notes an error of a dialed stream, and what the node is to be told.
     pub(super) fn failed(&mut self, id: StreamId, error: &io::Error) -> StreamFailure {
+        self.links.open.remove(&id);
         if let Some(Open { peer, local, .. }) = self.open.get(&id) {
             let reason = os_text(error);
             let text = match local {
@@ -313,8 +371,8 @@ impl Streams {
     fn dial(&mut self, id: StreamId, to: SocketAddr) {
         let (commands, events) = self.enter(id, to, true);
         task::spawn(async move {
-            if let Some((stream, commands)) = connect(id, to, commands, &events).await {
-                carry(id, stream, commands, &events).await;
+            if let Some((mut stream, commands)) = connect(id, to, commands, &events).await {
+                carry(id, &mut stream, commands, &events).await;
             }
             let _ = events.send(StreamEvent::Gone { id }).await;
         });
@@ -366,13 +424,14 @@ async fn connect(
     }
 }
 
-/// Moves bytes both ways until both directions ended, or one broke, or the node gave the stream up.
+/// Moves bytes both ways until both directions ended, or one broke, or the node gave the stream up. Returns the command
+/// that has ended it, if one has.
 async fn carry(
     id: StreamId,
-    mut stream: TcpStream,
+    stream: &mut TcpStream,
     mut commands: mpsc::Receiver<StreamCommand>,
     events: &mpsc::Sender<StreamEvent>,
-) {
+) -> Option<Wrote> {
     // Small messages in both directions: waiting to fill a segment only delays them. Not every system can.
     let _ = stream.set_nodelay(true);
     // An owned half would finish the stream when it is dropped, even if the stream is to be reset.
@@ -385,10 +444,10 @@ async fn carry(
                 match act(&mut write, command).await {
                     Ok(Wrote::More) => {}
                     Ok(Wrote::All) => give_up = Some(Instant::now() + PATIENCE),
-                    Ok(Wrote::Reset) => return,
+                    Ok(last @ (Wrote::Reset | Wrote::Detach)) => return Some(last),
                     Err(error) => {
                         let _ = events.send(StreamEvent::Failed { id, error }).await;
-                        return;
+                        return None;
                     }
                 }
             }
@@ -400,12 +459,13 @@ async fn carry(
                 };
                 readable = matches!(event, StreamEvent::Data { .. });
                 if events.send(event).await.is_err() || !more {
-                    return;
+                    return None;
                 }
             }
-            () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => return,
+            () = sleep_until(give_up.unwrap_or_else(Instant::now)), if give_up.is_some() => return None,
         }
     }
+    None
 }
 
 /// Makes the system reset a stream, instead of finishing it, when its socket is closed or its process dies.
@@ -414,10 +474,12 @@ pub(super) fn reset_on_close(stream: &TcpStream, resets: bool) {
     let _ = SockRef::from(stream).set_linger(resets.then_some(Duration::ZERO));
 }
 
+#[derive(PartialEq, Eq)]
 enum Wrote {
     More,
     All,
     Reset,
+    Detach,
 }
 
 async fn act(write: &mut WriteHalf<'_>, command: Option<StreamCommand>) -> io::Result<Wrote> {
@@ -431,6 +493,7 @@ async fn act(write: &mut WriteHalf<'_>, command: Option<StreamCommand>) -> io::R
             write.shutdown().await?;
             Ok(Wrote::All)
         }
+        Some(StreamCommand::Detach) => Ok(Wrote::Detach),
         None => {
             // Without this, a peer whose bytes are unread would get an error in place of the end of the stream.
             if !matches!(SockRef::from(write.as_ref()).linger(), Ok(Some(_))) {

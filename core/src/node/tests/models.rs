@@ -196,7 +196,7 @@ impl Subject {
     }
 
     fn message(&mut self, message: &[u8]) {
-        self.work(|node, turn| node.on_user_message(message, turn));
+        self.work(|node, turn| node.on_user_message(None, message, turn));
     }
 
     fn upcall(&mut self, upcall: Upcall) {

@@ -169,7 +169,7 @@ impl Script {
             "recv_join_intent" | "recv_leave_intent" | "recv_user_event" | "recv_query"
             | "recv_raw" => {
                 let message = bytes_of(&args["hex"]);
-                self.work(|node, turn| node.on_user_message(&message, turn));
+                self.work(|node, turn| node.on_user_message(None, &message, turn));
             }
             "merge_remote_state" => {
                 let (state, join) = (bytes_of(&args["hex"]), args["is_join"] == json!(true));

@@ -92,8 +92,8 @@ pub struct Streams {
     next_accepted: Vec<u64>,
     spare: Vec<Vec<u8>>,
     spare_handles: Vec<Handle>,
-    /// The transfer of which the last step has sent a chunk.
-    progressed: Option<(NodeIndex, StreamId)>,
+    /// The transfer that the last step has found with nothing left to send.
+    drained: Option<(NodeIndex, StreamId)>,
 }
 
 impl Streams {
@@ -107,7 +107,7 @@ impl Streams {
             next_accepted: vec![1; nodes],
             spare: Vec::new(),
             spare_handles: Vec::new(),
-            progressed: None,
+            drained: None,
         }
     }
 

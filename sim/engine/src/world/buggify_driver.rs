@@ -63,18 +63,29 @@ impl World<'_> {
                 self.observers.emit_io(node, Io::NoncesRenewed, view!(self));
             }
             (6, _) if self.guest.is_none() && has_transfers => {
-                // From just above a datagram to three chunks of a stream.
-                self.call(node, Call::Message { to, payload: &bytes.repeat(33 + len * len) });
+                self.send_messages(node, to, bytes, len);
             }
             _ => {}
         }
     }
 
-    /// In every eighth second, the application of a host has no room for messages.
-    pub(super) fn let_application_lag(&mut self, node: NodeIndex) {
+    /// Sends a long message, and sometimes a burst of short ones that exceeds the allowance for datagrams. `size` is at most 32.
+    fn send_messages(&mut self, node: NodeIndex, to: &str, mut bytes: [u8; 32], size: usize) {
+        // From just above a datagram to twice what a driver is handed at once.
+        self.call(node, Call::Send { to, payload: &bytes.repeat(33 + 4 * size * size) });
+        for number in (0..60).filter(|_| size.is_multiple_of(4)) {
+            bytes[0] = number;
+            self.call(node, Call::Send { to, payload: &bytes.repeat(28) });
+        }
+    }
+
+    /// In every eighth second, the application of a host has no room for messages. Every third host receives them as 0.1.6 does.
+    pub(super) fn describe_application(&mut self, node: NodeIndex) {
         if self.buggify_driver.is_some() {
             let is_busy = (self.fabric.now / SECOND + u64::from(node)).is_multiple_of(8);
-            internal::set_application_busy(&mut self.outbox, is_busy);
+            let backlog = if is_busy { internal::RECEIVER_ROOM } else { 0 };
+            internal::set_application_backlog(&mut self.outbox, backlog);
+            internal::receive_as_0_1_6(&mut self.outbox, node % 3 == 2);
         }
     }
 
@@ -119,17 +130,20 @@ impl World<'_> {
         self.hosts[node as usize].disk.iter_mut().for_each(|it| it.add_line(&line));
     }
 
-    fn call(&mut self, node: NodeIndex, call: Call<'_>) {
+    pub(super) fn call(&mut self, node: NodeIndex, call: Call<'_>) {
+        if self.nodes[node as usize].is_none() {
+            return;
+        }
+        self.describe_application(node);
         let now = self.local_now(node);
         self.emit(node, &Fact::Input(Arrived::Timeout));
         self.observers.emit_io(node, Io::Call { now: now.as_nanos(), call }, view!(self));
         let Some(state) = &mut self.nodes[node as usize] else { return };
         let cx = &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox };
         match call {
-            Call::Message { to, payload } if payload.len() <= 1_024 => {
-                state.send_to_member(to, payload, cx)
-            }
-            Call::Message { to, payload } => {
+            Call::Message { to, payload } => state.send_to_member(to, payload, cx),
+            Call::Drained(id) => internal::stream_drained(state, id, cx),
+            Call::Send { to, payload } => {
                 internal::send_message(state, to, Bytes::copy_from_slice(payload), cx)
             }
             Call::TestPath(member) => state.test_path(member, cx),

@@ -10,7 +10,7 @@ use super::World;
 use crate::fact::{Arrived, Fact, Refusal};
 use crate::net::streams::{Delivered, Delivery, Step};
 use crate::net::{EngineEvent, Power, Waiting};
-use crate::observer::Io;
+use crate::observer::{Call, Io};
 
 impl World<'_> {
     pub(super) fn on_wake(&mut self, node: NodeIndex) {
@@ -96,8 +96,8 @@ impl World<'_> {
 
     pub(super) fn on_stream(&mut self, connection: u32, step: Step) {
         let delivery = self.streams.step(connection, step, &mut self.fabric);
-        if let Some((node, id)) = self.streams.take_progress() {
-            self.report_progress(node, id);
+        if let Some((node, id)) = self.streams.take_drained() {
+            self.report_drained(connection, node, id);
         }
         let Some(delivery) = delivery else { return };
         let presence = self.fabric.presence[delivery.node as usize];
@@ -110,14 +110,15 @@ impl World<'_> {
         }
     }
 
-    /// A process that takes no input does not learn that its transfer goes on.
-    fn report_progress(&mut self, node: NodeIndex, id: StreamId) {
-        let (now, is_responsive) =
-            (self.local_now(node), self.fabric.presence(node).is_responsive());
-        if let Some(state) = self.nodes[node as usize].as_mut().filter(|_| is_responsive) {
-            let cx = Cx { now, pool: &mut self.pool, out: &mut self.outbox };
-            internal::transfer_progressed(state, id, &cx);
-            self.plan_wake(node);
+    /// The line has taken all of a transfer. A process that does not run learns that when it runs again.
+    fn report_drained(&mut self, connection: u32, node: NodeIndex, id: StreamId) {
+        if !self.node(node).is_some_and(|it| internal::awaits_drain(it, id)) {
+            return;
+        }
+        if self.fabric.presence(node).power == Power::Up {
+            self.call(node, Call::Drained(id));
+        } else {
+            self.streams.repeat_drained(connection, &mut self.fabric);
         }
     }
 
@@ -128,13 +129,12 @@ impl World<'_> {
         let event = match what {
             Delivered::Accepted(from) => StreamInput::Accepted { from },
             Delivered::Connected => {
-                if self.node(node).is_some_and(|it| internal::transfer_to(it, id).is_some()) {
+                if self.node(node).is_some_and(|it| internal::messages_to(it, id).is_some()) {
                     self.streams.mark_transfer(node, id);
                 }
                 StreamInput::Connected
             }
             Delivered::Data(bytes) => {
-                self.let_application_lag(node);
                 buffer = bytes;
                 StreamInput::Data(&buffer)
             }
@@ -176,6 +176,7 @@ impl World<'_> {
             Source::Own
         };
         let now = self.local_now(node);
+        self.describe_application(node);
         self.observers.emit_io(node, Io::Input { now: now.as_nanos(), input: &input }, view!(self));
         if let Some(state) = self.nodes[node as usize].as_mut() {
             state.handle(input, &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });

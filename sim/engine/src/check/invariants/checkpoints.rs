@@ -57,7 +57,9 @@ impl Checker {
             | Io::Output(Output::Stream { id, action: StreamAction::Reset }) => {
                 self.reading.remove(&(host, *id));
             }
-            Io::Stuck | Io::Call { call: Call::Message { .. }, .. } => _ = self.unfit.insert(host),
+            Io::Stuck | Io::Call { call: Call::Message { .. } | Call::Send { .. }, .. } => {
+                _ = self.unfit.insert(host)
+            }
             _ => {}
         }
     }

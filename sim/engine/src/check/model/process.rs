@@ -183,6 +183,7 @@ impl Process {
         self.nonces.check(step)?;
         self.begin_transmissions(step);
         self.events.note_wait(step.now);
+        self.note_messages(&cause, step);
         self.on_input(cause, step)?;
         ensure!(step.outputs.acked.is_empty(), "reports an ack that it has not received");
         self.report_changes(step)?;
@@ -244,7 +245,7 @@ impl Process {
             Cause::Connected(id) => self.on_connected(id, step),
             Cause::Data(id, bytes) => self.on_data(id, &bytes, step),
             Cause::Finished(id) => {
-                self.streams.transfers.on_finished(id, step.now);
+                self.streams.transfers.on_finished(id);
                 self.on_closed(id, step)
             }
             Cause::Failed(id) => self.on_closed(id, step),
@@ -261,19 +262,9 @@ impl Process {
                 self.on_seed_list(&seeds, true, step);
                 self.on_rejoin_seeds(op, &seeds, step)
             }
-            Cause::Message(to, payload) => {
-                let member = self.record(&to, step).and_then(|it| self.table.get(it.0));
-                if let Some(member) = member.filter(|_| payload.len() > 1_024) {
-                    self.streams.transfers.accept(member.profile.node, payload, step.now);
-                    return Ok(());
-                }
-                let Some(member) = member else {
-                    // The node gives up only the new message. Older ones may still be on a stream.
-                    step.outputs.given_up.retain(|it| (&*it.0, it.1, it.2) != (&*to, 1, false));
-                    return Ok(());
-                };
-                messages::check_sent((&to, member.addr()), &payload, step)
-            }
+            Cause::Message(to, payload) => self.on_own_datagram(&to, &payload, step),
+            Cause::Send(to, payload) => self.on_send(to, payload, step),
+            Cause::Drained => Ok(()),
             Cause::TestPath(member) => self.test_path(member, step),
             Cause::PingUnsent => self.probes.on_unsent(step.now),
             Cause::MoveTo(addr) => self.move_to(addr, step),
@@ -363,9 +354,7 @@ impl Process {
             Some(Effect::Trace(trace)) => self.follow_trace(&trace, step),
             Some(Effect::Datagram(index)) if step.is_timeout => self.follow_datagram(index, step),
             Some(Effect::Dial(id, to)) => self.on_dial(id, to, step),
-            Some(Effect::Send(..)) => {
-                Err(Stop::broken("sends on a stream without a reason".into()))
-            }
+            Some(Effect::Send(id, bytes)) => self.follow_frames(id, &bytes, step),
             Some(Effect::Finish(id)) => self.on_finish(id, step),
             Some(Effect::Reset(id)) => self.on_closed(id, step),
             Some(Effect::Event(Event::Query(query))) => self.follow_delivery(&query, step),

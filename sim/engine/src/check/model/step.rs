@@ -31,6 +31,9 @@ pub(super) enum Cause {
     Command(u64, Command),
     RejoinSeeds(u64, Vec<SocketAddr>),
     Message(String, Vec<u8>),
+    /// A message that the node may queue.
+    Send(String, Vec<u8>),
+    Drained,
     TestPath(NodeId),
     PingUnsent,
     MoveTo(SocketAddr),
@@ -47,7 +50,8 @@ impl Cause {
             Self::Finished(_) | Self::Failed(_) => "the end of a stream",
             Self::Command(..) => "a command",
             Self::RejoinSeeds(..) => "a check of its seeds",
-            Self::Message(..) => "a message of its application",
+            Self::Message(..) | Self::Send(..) => "a message of its application",
+            Self::Drained => "progress on a stream",
             Self::TestPath(_) => "a path test",
             Self::PingUnsent => "a refused ping",
             Self::MoveTo(_) => "a change of its address",
@@ -140,6 +144,8 @@ impl Recording {
     pub(super) fn begin_call(&mut self, now: Nanos, call: observer::Call<'_>) {
         let cause = match call {
             observer::Call::Message { to, payload } => Cause::Message(to.into(), payload.into()),
+            observer::Call::Send { to, payload } => Cause::Send(to.into(), payload.into()),
+            observer::Call::Drained(_) => Cause::Drained,
             observer::Call::TestPath(member) => Cause::TestPath(member),
             observer::Call::PingUnsent => Cause::PingUnsent,
             observer::Call::MoveTo(addr) => Cause::MoveTo(addr),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
-use uwasa_core::internal::{Correction, transfer_to};
+use uwasa_core::internal::{Correction, messages_to};
 use uwasa_core::io::StreamId;
 use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
 use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
@@ -20,9 +20,10 @@ use super::arrival::OldEvents;
 use super::conflict::Rival;
 use super::healing::{STANDING, joins_remembered, seed_list};
 use super::members::Change;
+use super::messages::Inbox;
 use super::process::{Duty, Process, witness};
 use super::step::{Effect, Step, Transport};
-use super::transfers::{self, Transfers};
+use super::transfers::Transfers;
 use super::{Stop, Verdict};
 
 /// How far ahead of its clock a node refutes an intent that it finds in a state.
@@ -78,6 +79,7 @@ pub(super) struct Streams {
     pub(super) returns: usize,
     /// The streams that carry the application's messages are not among the open ones.
     pub(super) transfers: Transfers,
+    pub(super) inbox: Inbox,
 }
 
 impl Stream {
@@ -132,7 +134,8 @@ impl Process {
             return Err(Stop::Undecided("more than 127 streams"));
         }
         let is_refused = step.has(&|it| matches!(it, Effect::Reset(it) if *it == id));
-        let inbound = self.streams.open.keys().filter(|it| !is_dialed(**it)).count();
+        let inbound = self.streams.open.keys().filter(|it| !is_dialed(**it)).count()
+            + self.streams.inbox.len();
         ensure!(
             is_refused == (inbound >= step.config.streams_max),
             "{} a stream while peers hold {inbound} open",
@@ -144,7 +147,7 @@ impl Process {
     }
 
     pub(super) fn on_dial(&mut self, id: StreamId, to: SocketAddr, step: &Step<'_>) -> Verdict {
-        if let Some(member) = transfer_to(step.node, id) {
+        if let Some(member) = messages_to(step.node, id) {
             return self.on_transfer_dial(id, member, to, step);
         }
         // The pings of absent members and of namesakes have limits of their own.
@@ -202,6 +205,7 @@ impl Process {
 
     pub(super) fn on_closed(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
         self.streams.transfers.on_closed(id, step.now);
+        self.streams.inbox.on_closed(id);
         let Some(stream) = self.streams.open.remove(&id).filter(|_| is_dialed(id)) else {
             return Ok(());
         };
@@ -266,10 +270,6 @@ impl Process {
     }
 
     pub(super) fn on_connected(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
-        if self.streams.transfers.has(id) {
-            let sent = self.take_sent(id, step);
-            return self.streams.transfers.check_sent(id, sent.as_ref(), step);
-        }
         if !self.streams.open.contains_key(&id) {
             return Ok(());
         }
@@ -295,10 +295,8 @@ impl Process {
     }
 
     pub(super) fn on_data(&mut self, id: StreamId, bytes: &[u8], step: &mut Step<'_>) -> Verdict {
-        if self.streams.transfers.has(id) {
-            let reply = self.codec.read(&mut StreamReader::outbound(), bytes, false, step.config);
-            self.streams.transfers.on_reply(id, reply.ok().flatten().as_ref(), step.now);
-        }
+        self.streams.transfers.on_data(id, bytes, &self.codec, step);
+        self.streams.inbox.on_data(id, bytes, &self.codec, step)?;
         let Some(stream) =
             self.streams.open.get_mut(&id).filter(|it| !matches!(it.role, Role::Over))
         else {
@@ -314,11 +312,11 @@ impl Process {
         let (role, found) = (std::mem::replace(&mut stream.role, Role::Over), stream.found);
         let dialed = stream.to;
         self.note_sender(dialed, step);
-        ensure!(
-            step.has(&|it| matches!(it, Effect::Finish(it) | Effect::Reset(it) if *it == id)),
-            "keeps a stream open after its message"
-        );
         let reply = self.take_sent(id, step);
+        if self.streams.inbox.follow_welcome(id, read.as_ref().ok(), reply.as_ref(), step)? {
+            self.streams.open.remove(&id);
+            return Ok(());
+        }
         let Ok(message) = read else {
             ensure!(
                 reply.is_none_or(|it| it.kind() == MessageType::Err),
@@ -331,7 +329,7 @@ impl Process {
                 self.on_stream_ping(message.body(), reply.as_ref(), step)?
             }
             (Role::Inbound, MessageType::User) => {
-                transfers::check_received(id, &message, reply.as_ref(), step)?
+                super::messages::check_batch(id, &message, reply.as_ref(), step)?
             }
             (Role::Ping(_) | Role::Attempt(_) | Role::Retry(_), MessageType::Ack) => {
                 self.on_stream_ack(id, role, message.body(), step)?
@@ -571,6 +569,7 @@ impl Process {
     pub(super) fn stream_duties(&self, duty: &mut Duty, step: &Step<'_>) {
         self.streams.open.values().for_each(|it| duty.add(it.deadline, "reset a stream"));
         self.streams.transfers.duties(duty, step);
+        self.streams.inbox.duties(duty, step);
         let period = period(self.table.len_max, step);
         let peers = self
             .table

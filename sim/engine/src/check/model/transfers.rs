@@ -1,59 +1,96 @@
-//! docs/protocol.md, "Application messages": those that are too long for a datagram.
+//! docs/protocol.md, "Application messages": what a node sends on the connections that it dials, and when it gives up.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 
+use uwasa_core::internal::frames::{Frame, Framing, LONG, SHORT, Welcome, cost};
 use uwasa_core::io::StreamId;
-use uwasa_core::msg::swim::MessageType;
-use uwasa_core::pool::NodeId;
 use uwasa_core::time::{MILLISECOND, duration_nanos};
 use uwasa_core::trace::MemberStatus;
-use uwasa_core::wire::stream::StreamMessage;
-use uwasa_core::wire::swim::{decode_ack, decode_user_header};
+use uwasa_core::wire::stream::StreamReader;
+use uwasa_core::wire::swim::decode_ack;
 use uwasa_sim_scenario::Nanos;
 
-use super::Verdict;
+use super::messages::{self, decode_batch};
 use super::process::{Duty, Process};
-use super::step::{Effect, Step};
+use super::step::Step;
+use super::wire::Codec;
+use super::{Stop, Verdict};
 
-const TYPE: u8 = 86;
-const STREAMS_MAX: usize = 64;
+const CONNECTIONS_MAX: usize = 256;
+/// From this number on, a member may have to wait for a slot.
+const POOL_MIN: usize = 64;
 const ATTEMPTS: u32 = 5;
 const BUSY_PAUSE: Nanos = 100 * MILLISECOND;
+/// A deadline may be kept this much later.
+const TICK: Nanos = 5 * MILLISECOND;
+
+const fn lane_of(payload: &[u8]) -> usize {
+    if payload.len() <= 1_024 { SHORT } else { LONG }
+}
 
 #[derive(Default)]
 struct Queue {
+    /// Oldest first.
     payloads: VecDeque<Vec<u8>>,
-    /// The attempts that have failed in a row.
+    /// The connections that have ended since the receiver last took a message.
     failures: u32,
-    /// The receiver has answered that it has no room.
-    is_busy: bool,
-    /// When the queue began, or its last stream ended.
+    /// When the queue began, or its last connection ended.
     idle_from: Nanos,
+}
+
+impl Queue {
+    /// Whether this message may follow the `sent` ones of its lane. Short ones may also leave in datagrams, and so in any order.
+    fn is_next(&self, payload: &[u8], sent: usize) -> bool {
+        let mut lane = self.payloads.iter().filter(|it| lane_of(it) == lane_of(payload));
+        if lane_of(payload) == SHORT {
+            lane.clone().count() > sent && lane.any(|it| it == payload)
+        } else {
+            lane.nth(sent).is_some_and(|it| it == payload)
+        }
+    }
+
+    fn remove(&mut self, payload: &[u8]) {
+        let place = self.payloads.iter().position(|it| it == payload);
+        place.into_iter().for_each(|it| _ = self.payloads.remove(it));
+    }
+}
+
+#[derive(Default)]
+struct Lane {
+    limit: u64,
+    begun: u64,
+    taken: u64,
+    /// The whole messages that are sent and have no receipt.
+    sent: VecDeque<Vec<u8>>,
+}
+
+enum Phase {
+    /// The node is to send its greeting, perhaps with a batch.
+    Dialed(StreamReader),
+    Greeted(StreamReader),
+    Open {
+        sent: Framing,
+        received: Framing,
+        partial: (Vec<u8>, usize),
+    },
+    /// A batch is sent, and an orderly end is its receipt.
+    Batch,
+    Refused,
+}
+
+struct Connection {
+    to: String,
+    phase: Phase,
+    lanes: [Lane; 2],
 }
 
 #[derive(Default)]
 pub(super) struct Transfers {
-    queues: BTreeMap<NodeId, Queue>,
-    /// The receiver of each stream, and the number of payloads on it.
-    open: BTreeMap<StreamId, (NodeId, usize)>,
-}
-
-/// The names of sender and receiver, and the payloads.
-type Batch<'a> = ([&'a [u8]; 2], Vec<&'a [u8]>);
-
-fn decode(message: &StreamMessage) -> Option<Batch<'_>> {
-    let mut rest = decode_user_header(message.body()).ok()?.1.strip_prefix(&[TYPE])?;
-    let mut name = || {
-        let len = *rest.split_off_first()?;
-        rest.split_off(..usize::from(len))
-    };
-    let (names, mut payloads) = ([name()?, name()?], Vec::new());
-    while let Some((len, tail)) = rest.split_first_chunk() {
-        rest = tail;
-        payloads.push(rest.split_off(..u32::from_be_bytes(*len) as usize)?);
-    }
-    Some((names, payloads))
+    queues: BTreeMap<String, Queue>,
+    open: BTreeMap<StreamId, Connection>,
+    /// The members whose messages have arrived while they were not alive. The node may know better addresses for them.
+    pub(super) strangers: BTreeSet<String>,
 }
 
 impl Transfers {
@@ -61,66 +98,149 @@ impl Transfers {
         self.open.contains_key(&id)
     }
 
-    pub(super) fn accept(&mut self, to: NodeId, payload: Vec<u8>, now: Nanos) {
-        let queue =
-            self.queues.entry(to).or_insert_with(|| Queue { idle_from: now, ..Queue::default() });
+    pub(super) fn accept(&mut self, to: String, payload: Vec<u8>, now: Nanos) {
+        let queue = self.queues.entry(to).or_default();
+        if queue.payloads.is_empty() {
+            queue.idle_from = now;
+        }
         queue.payloads.push_back(payload);
     }
 
-    /// A stream carries the oldest messages, or may be empty while their receiver is busy.
+    /// A connection carries the oldest messages, and only what its receiver has granted.
     pub(super) fn check_sent(
         &mut self,
         id: StreamId,
-        sent: Option<&StreamMessage>,
+        mut bytes: &[u8],
+        codec: &Codec,
         step: &Step<'_>,
     ) -> Verdict {
-        let Some((to, count)) = self.open.get_mut(&id) else { return Ok(()) };
-        let (queue, name) = (self.queues.entry(*to).or_default(), step.name(*to));
-        let (names, payloads) = sent.and_then(decode).unwrap_or_default();
-        ensure!(
-            names == [step.name(step.node.id()), name].map(str::as_bytes)
-                && (queue.is_busy || !payloads.is_empty())
-                && queue.payloads.iter().take(payloads.len()).eq(&payloads),
-            "does not send {name} the oldest messages that wait for it"
-        );
-        *count = payloads.len();
+        let Some(Connection { to, phase, lanes }) = self.open.get_mut(&id) else { return Ok(()) };
+        let queue = &*self.queues.entry(to.clone()).or_default();
+        let add = |payload: &[u8], lanes: &mut [Lane; 2]| {
+            let sent = &mut lanes[lane_of(payload)].sent;
+            ensure!(queue.is_next(payload, sent.len()), "does not send {to} the oldest messages");
+            sent.push_back(payload.into());
+            Ok(())
+        };
+        if let Phase::Dialed(reader) = phase {
+            let is_whole = reader.buffered() == 0;
+            let message = match codec.read(reader, bytes, true, step.config) {
+                Ok(None) => return Ok(()),
+                Err(_) if !is_whole => return Err(Stop::Undecided("a new key within a batch")),
+                read => read.ok().flatten(),
+            };
+            let (names, payloads) = message.as_ref().and_then(decode_batch).unwrap_or_default();
+            ensure!(names == [step.name(step.node.id()), to], "does not greet {to} by name");
+            *phase = if payloads.is_empty() {
+                Phase::Greeted(StreamReader::outbound())
+            } else {
+                Phase::Batch
+            };
+            return payloads.into_iter().try_for_each(|it| add(it, lanes));
+        }
+        let Phase::Open { sent, partial, .. } = phase else {
+            return Err(Stop::broken(format!("sends frames to {to} without a welcome")));
+        };
+        let mut buffer = Vec::new();
+        while !bytes.is_empty() {
+            let frame = codec.read_frame(sent, &mut bytes, &mut buffer, true, step.config);
+            let (lane, len) = match frame {
+                Some(Frame::Short(payload)) => (SHORT, Some(payload.len())),
+                Some(Frame::Begin { len, .. }) => (LONG, Some(len as usize)),
+                Some(Frame::More(_)) => (LONG, None),
+                Some(Frame::From(_) | Frame::Want { .. }) => continue,
+                Some(Frame::Grant(_)) | None => {
+                    return Err(Stop::broken(format!("sends {to} a frame that it cannot read")));
+                }
+            };
+            lanes[lane].begun += len.map_or(0, cost);
+            ensure!(lanes[lane].begun <= lanes[lane].limit, "sends {to} more than it has granted");
+            let whole = frame.and_then(|it| messages::assemble(&it, partial));
+            whole.map_or(Ok(()), |it| add(&it, lanes))?;
+        }
         Ok(())
     }
 
-    fn end(&mut self, id: StreamId, now: Nanos) -> Option<&mut Queue> {
-        let queue = self.queues.get_mut(&self.open.remove(&id)?.0)?;
-        queue.idle_from = now;
-        Some(queue)
-    }
-
-    pub(super) fn on_finished(&mut self, id: StreamId, now: Nanos) {
-        let Some((to, count)) = self.open.remove(&id) else { return };
-        let queue = self.queues.entry(to).or_default();
-        queue.payloads.drain(..count.min(queue.payloads.len()));
-        (queue.failures, queue.is_busy, queue.idle_from) = (0, false, now);
-        self.queues.retain(|_, it| !it.payloads.is_empty());
-    }
-
-    pub(super) fn on_reply(&mut self, id: StreamId, reply: Option<&StreamMessage>, now: Nanos) {
-        let ack = reply.filter(|it| it.kind() == MessageType::Ack);
-        if let Some(ack) = ack.and_then(|it| decode_ack(it.body()).ok())
-            && let Some(queue) = self.end(id, now)
-        {
-            (queue.failures, queue.is_busy) = (0, ack.seq_no == 1);
+    pub(super) fn on_data(
+        &mut self,
+        id: StreamId,
+        mut bytes: &[u8],
+        codec: &Codec,
+        step: &Step<'_>,
+    ) {
+        let Some(Connection { to, phase, lanes }) = self.open.get_mut(&id) else { return };
+        let (queue, mut buffer) = (self.queues.entry(to.clone()).or_default(), Vec::new());
+        match phase {
+            Phase::Greeted(reader) => {
+                let reply = codec.read(reader, bytes, false, step.config).ok().flatten();
+                let ack = reply.as_ref().and_then(|it| decode_ack(it.body()).ok());
+                let Some(Welcome { token, grant }) =
+                    ack.and_then(|it| Welcome::decode(it.payload?))
+                else {
+                    return;
+                };
+                *lanes = grant.limits.map(|limit| Lane { limit, ..Lane::default() });
+                let (sent, received) = (Framing::of_sender(token), Framing::of_receiver(token));
+                *phase = Phase::Open { sent, received, partial: Default::default() };
+            }
+            Phase::Open { received, .. } => {
+                while let Some(Frame::Grant(grant)) =
+                    codec.read_frame(received, &mut bytes, &mut buffer, false, step.config)
+                {
+                    for (index, lane) in lanes.iter_mut().enumerate() {
+                        lane.limit = grant.limits[index];
+                        while lane.taken < grant.taken[index]
+                            && let Some(payload) = lane.sent.pop_front()
+                        {
+                            lane.taken += cost(payload.len());
+                            queue.remove(&payload);
+                            queue.failures = 0;
+                        }
+                    }
+                }
+            }
+            Phase::Dialed(_) | Phase::Batch | Phase::Refused => *phase = Phase::Refused,
         }
     }
 
-    /// The stream has ended without a receipt or an answer.
+    pub(super) fn on_finished(&mut self, id: StreamId) {
+        if let Some(Connection { to, phase: Phase::Batch, lanes }) = self.open.get(&id)
+            && let Some(queue) = self.queues.get_mut(to)
+        {
+            lanes.iter().flat_map(|it| &it.sent).for_each(|it| queue.remove(it));
+            queue.failures = 0;
+        }
+    }
+
     pub(super) fn on_closed(&mut self, id: StreamId, now: Nanos) {
-        if let Some(queue) = self.end(id, now) {
-            (queue.failures, queue.is_busy) = (queue.failures + 1, false);
+        if let Some(queue) = self.open.remove(&id).and_then(|it| self.queues.get_mut(&it.to)) {
+            (queue.failures, queue.idle_from) = (queue.failures + 1, now);
+        }
+    }
+
+    /// Short messages that no connection can carry leave in datagrams.
+    pub(super) fn follow_datagrams(&mut self, step: &mut Step<'_>) {
+        for (to, queue) in &mut self.queues {
+            let before = queue.payloads.len();
+            queue
+                .payloads
+                .retain(|it| lane_of(it) == LONG || messages::take_sent(to, it, step).is_none());
+            if queue.payloads.len() < before {
+                queue.idle_from = step.now;
+            }
         }
     }
 
     pub(super) fn duties(&self, duty: &mut Duty, step: &Step<'_>) {
-        let pause = (duration_nanos(step.config.tcp_timeout) / 2).max(BUSY_PAUSE);
-        for (to, queue) in self.queues.iter().filter(|_| self.open.len() < STREAMS_MAX) {
-            if self.open.values().all(|it| it.0 != *to) {
+        let pause = (duration_nanos(step.config.tcp_timeout) / 2).max(BUSY_PAUSE) + TICK;
+        for (to, queue) in self.queues.iter().filter(|_| self.open.len() < POOL_MIN) {
+            let is_listed =
+                step.pool.find(to).is_some_and(|it| step.node.member_status(it).is_some());
+            if !queue.payloads.is_empty()
+                && is_listed
+                && !self.strangers.contains(to)
+                && self.open.values().all(|it| it.to != *to)
+            {
                 duty.add(queue.idle_from + pause, "send its application's messages");
             }
         }
@@ -128,66 +248,70 @@ impl Transfers {
 }
 
 impl Process {
+    pub(super) fn status_of(&self, name: &str, step: &Step<'_>) -> Option<MemberStatus> {
+        self.table.get(step.pool.find(name)?)?.status
+    }
+
+    /// Whether the messages for this member may go to this address.
+    pub(super) fn is_route(&self, name: &str, to: SocketAddr, step: &Step<'_>) -> bool {
+        let listed = step.pool.find(name).and_then(|it| step.node.member(it, step.pool));
+        listed.is_some_and(|it| it.profile.socket_addr() == to)
+            || listed.is_none_or(|it| it.status != MemberStatus::Alive)
+                && self.streams.transfers.strangers.contains(name)
+    }
+
     pub(super) fn on_transfer_dial(
         &mut self,
         id: StreamId,
-        member: NodeId,
+        name: &str,
         to: SocketAddr,
         step: &Step<'_>,
     ) -> Verdict {
-        let (Transfers { queues, open }, name) = (&mut self.streams.transfers, step.name(member));
+        let is_route = self.is_route(name, to, step);
+        let Transfers { queues, open, .. } = &mut self.streams.transfers;
         ensure!(
-            queues.contains_key(&member)
-                && self.table.get(member).is_some_and(|it| it.addr() == to),
+            is_route && queues.get(name).is_some_and(|it| !it.payloads.is_empty()),
             "dials {to} for {name}, although no message waits for a member there"
         );
-        ensure!(open.values().all(|it| it.0 != member), "has two streams of messages to {name}");
-        open.insert(id, (member, 0));
+        ensure!(open.values().all(|it| it.to != name), "has two connections to {name}");
+        ensure!(open.len() < CONNECTIONS_MAX, "dials more than {CONNECTIONS_MAX} connections");
+        let phase = Phase::Dialed(StreamReader::inbound());
+        open.insert(id, Connection { to: name.into(), phase, lanes: Default::default() });
         Ok(())
     }
 
     /// A node gives up messages only after its last attempt, or when their receiver is no longer listed.
     pub(super) fn check_given_up(&mut self, step: &Step<'_>) -> Verdict {
-        let queues = &mut self.streams.transfers.queues;
         for (name, count, has_failed) in &step.outputs.given_up {
-            let Some(id) = step.pool.find(name) else { continue };
-            let status = self.table.get(id).and_then(|it| it.status);
-            if !has_failed {
-                queues.retain(|it, _| *it != id || status.is_some());
-                continue;
-            }
-            let queue = queues.entry(id).or_default();
-            let attempts = if status == Some(MemberStatus::Alive) { ATTEMPTS } else { 1 };
+            let (status, transfers) = (self.status_of(name, step), &mut self.streams.transfers);
+            let queue = transfers.queues.entry(name.to_string()).or_default();
+            let is_alive = status == Some(MemberStatus::Alive);
+            let attempts = if is_alive { ATTEMPTS } else { status.is_some().into() };
             ensure!(
-                queue.failures >= attempts && *count <= queue.payloads.len(),
+                (*has_failed && queue.failures >= attempts || status.is_none())
+                    && *count <= queue.payloads.len(),
                 "gives up {count} messages to {name} after {} failed attempts",
                 queue.failures
             );
-            queue.payloads.drain(..*count);
+            if !has_failed {
+                // It is all of them, or only a new one while the older ones wait for the event of the reap.
+                queue.payloads.truncate(queue.payloads.len() - count);
+                continue;
+            }
+            let has_short = queue.payloads.iter().any(|it| lane_of(it) == SHORT);
+            if has_short && !is_alive && transfers.strangers.contains(&**name) {
+                return Err(Stop::Undecided(
+                    "short messages to a stranger that takes no connection",
+                ));
+            }
+            let mut left = *count;
+            queue.payloads.retain(|it| {
+                let is_dropped = left > 0 && (!is_alive || lane_of(it) == LONG);
+                left -= usize::from(is_dropped);
+                !is_dropped
+            });
             queue.failures = 0;
-            queues.retain(|_, it| !it.payloads.is_empty());
         }
         Ok(())
     }
-}
-
-/// A node finishes a stream without an answer only if its application has got all messages.
-pub(super) fn check_received(
-    id: StreamId,
-    message: &StreamMessage,
-    reply: Option<&StreamMessage>,
-    step: &Step<'_>,
-) -> Verdict {
-    let Some(([from, to], payloads)) = decode(message) else { return Ok(()) };
-    let is_mine = to == step.name(step.node.id()).as_bytes();
-    ensure!(
-        is_mine == step.has(&|it| matches!(it, Effect::Finish(it) if *it == id)),
-        "does not finish exactly the streams whose messages name it"
-    );
-    let expected = payloads.iter().filter(|_| is_mine && reply.is_none()).map(|it| (from, *it));
-    ensure!(
-        step.outputs.messages.iter().map(|(from, it)| (from.as_bytes(), &it[..])).eq(expected),
-        "gives its application other messages than a stream has brought"
-    );
-    Ok(())
 }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use uwasa_core::config::Config;
+use uwasa_core::internal::frames::{Frame, Framing};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::msg::serf::{
     JoinIntent, LeaveIntent, QueryMessage, QueryResponse, RelayHeader, SerfMessageType,
@@ -170,6 +171,19 @@ impl Codec {
         config: &Config,
     ) -> Result<Option<StreamMessage>, StreamError> {
         reader.push(bytes, &rules(if is_own { &self.primary } else { &self.all }, is_own, config))
+    }
+
+    /// The next frame of a connection for application messages, if it is complete and readable.
+    pub(super) fn read_frame<'a, 'bytes: 'a>(
+        &self,
+        framing: &mut Framing,
+        bytes: &mut &'bytes [u8],
+        buffer: &'a mut Vec<u8>,
+        is_own: bool,
+        config: &Config,
+    ) -> Option<Frame<'a>> {
+        let rules = rules(if is_own { &self.primary } else { &self.all }, is_own, config);
+        framing.read(bytes, &rules, buffer).ok()?
     }
 }
 

@@ -4,7 +4,8 @@
 //! datagrams pass, and notices a partition that begins on its way.
 
 use uwasa_core::io::StreamId;
-use uwasa_sim_scenario::NodeIndex;
+use uwasa_core::time::MILLISECOND;
+use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::{Chunk, Side, Step, Streams};
 use crate::net::fabric::{Fabric, LOOPBACK_DELAY};
@@ -13,6 +14,7 @@ use crate::net::retransmit::recovery_time;
 
 /// A receiver sees progress only once per chunk, whereas a real one sees it with each segment.
 pub(super) const CHUNK_BYTES: usize = 16 * 1_024;
+const REPEAT_INTERVAL: Nanos = 20 * MILLISECOND;
 
 impl Streams {
     /// What `node` sends on this stream, which it has dialed, is a transfer.
@@ -22,9 +24,21 @@ impl Streams {
         }
     }
 
-    /// The transfer of which the last step has sent a chunk, with its sender.
-    pub(crate) const fn take_progress(&mut self) -> Option<(NodeIndex, StreamId)> {
-        self.progressed.take()
+    /// The transfer whose last chunk has left with the last step, and its sender.
+    pub(crate) const fn take_drained(&mut self) -> Option<(NodeIndex, StreamId)> {
+        self.drained.take()
+    }
+
+    /// The sender's process cannot learn now that its transfer is drained, so that is reported again later.
+    pub(crate) fn repeat_drained(&mut self, connection: u32, fabric: &mut Fabric) {
+        self.plan_next_chunk(connection, fabric.now + REPEAT_INTERVAL, fabric);
+    }
+
+    fn plan_next_chunk(&mut self, connection: u32, at: Nanos, fabric: &mut Fabric) {
+        let pipe = &mut self.connections[connection as usize].pipes[Side::Client.index()];
+        if !std::mem::replace(&mut pipe.again_planned, true) {
+            self.plan(connection, at, Step::Again(Side::Client), fabric);
+        }
     }
 
     pub(super) fn is_transfer(&self, connection: u32, side: Side) -> bool {
@@ -35,15 +49,16 @@ impl Streams {
     pub(super) fn begin_transfer(&mut self, connection: u32, chunk: Chunk, fabric: &mut Fabric) {
         let pipe = &mut self.connections[connection as usize].pipes[Side::Client.index()];
         pipe.waiting.push_back(chunk);
-        if !std::mem::replace(&mut pipe.again_planned, true) {
-            self.plan(connection, fabric.now, Step::Again(Side::Client), fabric);
-        }
+        self.plan_next_chunk(connection, fabric.now, fabric);
     }
 
     pub(super) fn send_next_chunk(&mut self, connection: u32, fabric: &mut Fabric) {
         let record = &mut self.connections[connection as usize];
         let ([client, server], pipe) = (record.ends, &mut record.pipes[Side::Client.index()]);
-        let Some(chunk) = pipe.waiting.pop_front() else { return };
+        let Some(chunk) = pipe.waiting.pop_front() else {
+            self.drained = client.open.then_some((client.node, StreamId(client.id)));
+            return;
+        };
         let (left, delay) = if record.loopback {
             (fabric.now, LOOPBACK_DELAY)
         } else {
@@ -57,11 +72,7 @@ impl Streams {
             let recovery = recovery_time(&link, bytes, rng, in_burst);
             (departure.saturating_add(recovery), draw_delay(&link, rng))
         };
-        pipe.again_planned = !pipe.waiting.is_empty();
-        if pipe.again_planned {
-            self.plan(connection, left, Step::Again(Side::Client), fabric);
-        }
-        self.progressed = Some((client.node, StreamId(client.id)));
+        self.plan_next_chunk(connection, left, fabric);
         self.send_off(connection, Side::Client, chunk, left.saturating_add(delay), fabric);
     }
 }

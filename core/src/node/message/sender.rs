@@ -1,0 +1,333 @@
+//! Gets each member's messages a connection, repeats failed attempts, and gives up.
+//!
+//! ```text
+//! Idle -> Waiting -> Connected (Dialing -> Greeting -> Open) -> Idle
+//!            ^           |
+//!            +- Resting -+ after a failure
+//! ```
+
+mod connection;
+mod slots;
+
+use core::net::SocketAddr;
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::env::{DATAGRAM_OVERHEAD, Env, TICK, note_given_up};
+use super::legacy::{self, Release};
+use super::queue::{Item, Queue};
+use crate::command::JoinFailure;
+use crate::io::{StreamAction, StreamFailure, StreamId, StreamInput};
+use crate::note::Note;
+use crate::time::Instant;
+use connection::{Connection, Ending};
+use slots::{Pool, Slots, Ticket};
+
+/// The pauses between so many attempts double, and add up to almost `tcp_timeout`.
+const ATTEMPTS_MAX: u32 = 5;
+/// What a member gets in each tick, of the short messages that no connection can carry.
+const DATAGRAM_BYTES_PER_TICK: usize = 4 << 10;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Stage {
+    /// No message needs a connection.
+    #[default]
+    Idle,
+    /// The member waits for a free slot.
+    Waiting(Ticket),
+    Connected(StreamId),
+    /// The next attempt begins at this time.
+    Resting(Instant),
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    queue: Queue,
+    stage: Stage,
+    /// The address that the rest of this state is about.
+    addr: Option<SocketAddr>,
+    /// The attempts that have failed since the member last took a message.
+    failures: u32,
+    /// Only the messages below this number may be given up. They were waiting when the second of those attempts began, or the only
+    /// one. The first would leave out most of a burst, because it begins with the burst's first message.
+    tried_below: u64,
+    /// It has lost its slot for being silent, and has taken no message since.
+    was_silent: bool,
+    /// Its application is too far behind.
+    is_busy: bool,
+    /// It is known to run an earlier release.
+    release: Option<Release>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Sender {
+    peers: BTreeMap<Arc<str>, Peer>,
+    slots: Slots,
+    /// The number that the next message gets.
+    next: u64,
+    /// The messages below this number precede the last flush.
+    flushed_below: u64,
+    /// When the queues of datagrams were last served.
+    datagrams_at: Option<Instant>,
+}
+
+impl Sender {
+    pub(super) fn is_busy(&self, to: &str) -> bool {
+        self.peers.get(to).is_some_and(|it| it.is_busy)
+    }
+
+    pub(super) fn member_of(&self, id: StreamId) -> Option<&str> {
+        self.slots.connections.get(&id).map(|it| &*it.to)
+    }
+
+    pub(super) fn is_blocked(&self, id: StreamId) -> bool {
+        self.slots.connections.get(&id).is_some_and(Connection::is_blocked)
+    }
+
+    pub(super) fn flush(&mut self, begins: bool) -> usize {
+        if begins {
+            self.flushed_below = self.next;
+        }
+        self.peers.values().map(|it| it.queue.len_below(self.flushed_below)).sum()
+    }
+
+    pub(super) fn send(&mut self, to: &str, lane: usize, payload: Bytes, env: &mut Env<'_>) {
+        self.reroute(to, false, env);
+        let name = self.peers.get_key_value(to).map_or_else(|| to.into(), |it| Arc::clone(it.0));
+        let new = || Peer { addr: env.route_to(to).and_then(|it| it.addr), ..Peer::default() };
+        let peer = self.peers.entry(Arc::clone(&name)).or_insert_with(new);
+        peer.queue.lanes[lane].push(Item { number: self.next, payload });
+        self.next += 1;
+        match peer.stage {
+            Stage::Idle => {
+                self.resume(&name, Duration::ZERO, env);
+                self.fill_slots(env);
+            }
+            Stage::Connected(id) => self.pump(id, env),
+            Stage::Waiting(_) | Stage::Resting(_) => {}
+        }
+    }
+
+    /// Begins anew if the member has another address, or `is_back` after an absence and has no working connection.
+    pub(super) fn reroute(&mut self, to: &str, is_back: bool, env: &mut Env<'_>) {
+        let Some((name, peer)) = self.peers.get_key_value(to) else { return };
+        let route = env.route_to(to);
+        let has_moved = route.is_none_or(|it| it.addr != peer.addr);
+        let is_working = matches!(peer.stage, Stage::Connected(id) if !self.slots.connections[&id].is_silent(env));
+        if !has_moved && (!is_back || is_working) {
+            return;
+        }
+        let name = Arc::clone(name);
+        let Some(Peer { queue, stage, .. }) = self.peers.remove(to) else { return };
+        match stage {
+            Stage::Waiting(ticket) => self.slots.leave_line(ticket),
+            Stage::Connected(id) => drop(self.slots.close(id, env)),
+            Stage::Idle | Stage::Resting(_) => {}
+        }
+        if let Some(route) = route {
+            self.peers
+                .insert(Arc::clone(&name), Peer { queue, addr: route.addr, ..Peer::default() });
+            self.resume(&name, Duration::ZERO, env);
+        } else {
+            note_given_up(to, queue.len_below(u64::MAX), None, env.out);
+        }
+        self.fill_slots(env);
+    }
+
+    /// Decides what follows for a member that has no connection.
+    fn resume(&mut self, name: &Arc<str>, pause: Duration, env: &mut Env<'_>) {
+        let Some(peer) = self.peers.get_mut(name) else { return };
+        if peer.release == Some(Release::Older) {
+            peer.queue.fall_back_to_datagrams(u64::MAX);
+        }
+        let has_datagrams = !peer.queue.datagrams.items().is_empty();
+        if has_datagrams {
+            env.wake_by(env.now + TICK);
+        }
+        let pause = if peer.addr.is_none() { env.config.tcp_timeout } else { pause };
+        if !pause.is_zero() {
+            peer.stage = Stage::Resting(env.now + pause);
+            env.wake_by(env.now + pause);
+        } else if peer.queue.needs_connection() {
+            let is_alive = env.route_to(name).is_some_and(|it| it.is_alive);
+            let is_doubtful = !is_alive || peer.failures > 0 || peer.was_silent;
+            let pool = if is_doubtful { Pool::Doubtful } else { Pool::Main };
+            peer.stage = Stage::Waiting(self.slots.join_line(pool, name));
+        } else if has_datagrams {
+            peer.stage = Stage::Idle;
+        } else {
+            self.peers.remove(name);
+        }
+    }
+
+    /// Dials for the members that wait, as far as slots are free or can be freed.
+    fn fill_slots(&mut self, env: &mut Env<'_>) {
+        for pool in [Pool::Main, Pool::Doubtful] {
+            while self.slots.has_line(pool) {
+                if let Some(name) = self.slots.admit(pool) {
+                    self.dial(name, pool, env);
+                } else if let Some(id) = self.slots.next_to_yield(pool, env) {
+                    self.end(id, Ending::Yielded, env);
+                } else {
+                    env.wake_by(env.now + (env.turn_time() / 4).max(TICK));
+                    break;
+                }
+            }
+        }
+    }
+
+    fn dial(&mut self, name: Arc<str>, pool: Pool, env: &mut Env<'_>) {
+        let Some(peer) = self.peers.get_mut(&name) else { return };
+        let Some(to) = peer.addr else { return };
+        if peer.failures <= 1 {
+            peer.tried_below = self.next;
+        }
+        *env.dialed += 1;
+        let id = StreamId(2 * *env.dialed);
+        peer.stage = Stage::Connected(id);
+        self.slots.insert(id, Connection::new(name, pool, env.now));
+        env.out.stream(id, &StreamAction::Dial { to });
+        env.wake_by(env.now + env.config.tcp_timeout);
+    }
+
+    fn pump(&mut self, id: StreamId, env: &mut Env<'_>) {
+        let Some(pool) = self.slots.connections.get(&id).map(|it| it.pool) else { return };
+        let others_wait = self.slots.has_line(pool);
+        if let Some(connection) = self.slots.connections.get_mut(&id)
+            && let Some(peer) = self.peers.get(&connection.to)
+        {
+            connection.pump(id, &peer.queue, others_wait, env);
+        }
+    }
+
+    pub(super) fn on_drained(&mut self, id: StreamId, env: &mut Env<'_>) {
+        self.slots.connections.get_mut(&id).into_iter().for_each(|it| it.on_drained(id, env));
+        self.pump(id, env);
+    }
+
+    pub(super) fn on_stream(&mut self, id: StreamId, event: &StreamInput<'_>, env: &mut Env<'_>) {
+        let Some(connection) = self.slots.connections.get_mut(&id) else { return };
+        let Some(peer) = self.peers.get_mut(&connection.to) else { return };
+        let ending = connection.on_stream(id, event, &mut peer.queue, peer.release, env);
+        if let Some(outflow) = connection.outflow() {
+            peer.is_busy = outflow.is_busy;
+            // A receiver that makes its sender wait is no reason to give up either.
+            if outflow.has_delivered() || outflow.is_busy {
+                (peer.failures, peer.was_silent) = (0, false);
+            }
+        }
+        match ending {
+            Some(ending) => self.end(id, ending, env),
+            None => self.pump(id, env),
+        }
+        self.fill_slots(env);
+    }
+
+    fn end(&mut self, id: StreamId, ending: Ending, env: &mut Env<'_>) {
+        let Some(connection) = self.slots.close(id, env) else { return };
+        let Some(peer) = self.peers.get_mut(&connection.to) else { return };
+        let mut pause = Duration::ZERO;
+        match ending {
+            Ending::Yielded => peer.was_silent |= connection.is_silent(env),
+            Ending::Earlier(release) => (peer.release, peer.is_busy) = (Some(release), false),
+            Ending::Busy => {
+                (peer.release, peer.is_busy, peer.failures) = (None, true, 0);
+                pause = legacy::BUSY_PAUSE;
+            }
+            Ending::Taken(next_after) => {
+                (peer.failures, peer.was_silent, pause) = (0, false, next_after);
+            }
+            Ending::Failed(_) if !peer.queue.needs_connection() => {}
+            // The receiver may close a connection that looks idle to it, and so does its restart. Only a new dial tells more.
+            Ending::Failed(JoinFailure::Closed | JoinFailure::Stream(StreamFailure::Reset))
+                if connection.outflow().is_some_and(|it| it.has_delivered()) => {}
+            Ending::Failed(failure) => pause = peer.fail(&connection.to, failure, env),
+        }
+        self.resume(&connection.to, pause, env);
+    }
+
+    pub(super) fn on_timer(&mut self, env: &mut Env<'_>) {
+        for id in Vec::from_iter(self.slots.connections.keys().copied()) {
+            if env.is_due(self.slots.connections[&id].heard_at + env.config.tcp_timeout) {
+                // This is also the end of an idle connection, for which nothing counts as failed.
+                self.end(id, Ending::Failed(JoinFailure::TimedOut), env);
+            } else {
+                self.pump(id, env);
+            }
+        }
+        let mut rested = Vec::new();
+        let is_tick = self.datagrams_at.is_none_or(|it| it + TICK <= env.now);
+        self.datagrams_at = if is_tick { Some(env.now) } else { self.datagrams_at };
+        for (name, peer) in &mut self.peers {
+            peer.send_datagrams(name, if is_tick { DATAGRAM_BYTES_PER_TICK } else { 0 }, env);
+            match peer.stage {
+                Stage::Resting(until) if env.is_due(until) => {
+                    if peer.addr.is_none() {
+                        peer.wait_for_address(name, self.next, env);
+                    }
+                    rested.push(Arc::clone(name));
+                }
+                Stage::Idle => rested.push(Arc::clone(name)),
+                Stage::Resting(_) | Stage::Waiting(_) | Stage::Connected(_) => {}
+            }
+        }
+        for name in rested {
+            if self.peers[&name].queue.len_below(u64::MAX) == 0 {
+                self.peers.remove(&name);
+            }
+            self.resume(&name, Duration::ZERO, env);
+        }
+        self.fill_slots(env);
+    }
+
+    pub(super) fn stop(&self, env: &mut Env<'_>) {
+        for (name, peer) in &self.peers {
+            note_given_up(name, peer.queue.len_below(u64::MAX), None, env.out);
+        }
+    }
+}
+
+impl Peer {
+    /// Counts a failed attempt, and returns the pause before the next one.
+    fn fail(&mut self, name: &str, failure: JoinFailure, env: &mut Env<'_>) -> Duration {
+        // A process of another release may answer next.
+        (self.failures, self.release, self.is_busy) = (self.failures + 1, None, false);
+        let is_alive = env.route_to(name).is_some_and(|it| it.is_alive);
+        if is_alive && self.failures < ATTEMPTS_MAX {
+            if self.failures == 1 {
+                env.out.note(|| Note::MessagesDelayed { to: name.into(), failure });
+            }
+            return env.config.tcp_timeout / (1 << (ATTEMPTS_MAX - self.failures));
+        }
+        // Datagrams reach a member that is alive, or else it would have failed.
+        if is_alive && self.addr.is_some() {
+            self.queue.fall_back_to_datagrams(self.tried_below);
+        }
+        note_given_up(name, self.queue.give_up(self.tried_below), Some(failure), env.out);
+        self.failures = 0;
+        Duration::ZERO
+    }
+
+    /// Each `tcp_timeout` in which gossip has not told the address of a stranger counts as a failed attempt.
+    fn wait_for_address(&mut self, name: &str, next: u64, env: &mut Env<'_>) {
+        if self.failures == 0 {
+            self.tried_below = next;
+        }
+        self.fail(name, JoinFailure::Stream(StreamFailure::Unreachable), env);
+    }
+
+    fn send_datagrams(&mut self, name: &Arc<str>, mut bytes: usize, env: &mut Env<'_>) {
+        while bytes > 0
+            && let Some(item) = self.queue.datagrams.pop()
+        {
+            bytes = bytes.saturating_sub(item.payload.len() + DATAGRAM_OVERHEAD);
+            env.datagrams.push((Arc::clone(name), item.payload));
+        }
+        if !self.queue.datagrams.items().is_empty() {
+            env.wake_by(env.now + TICK);
+        }
+    }
+}

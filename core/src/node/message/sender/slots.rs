@@ -1,0 +1,72 @@
+//! Bounds the connections that a node dials for messages, and lets members take turns when there are more of them than slots.
+//!
+//! Members that are probably dead have a pool of their own, in which they wait only for each other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::connection::Connection;
+pub(super) use super::connection::Pool;
+use crate::io::{StreamAction, StreamId};
+use crate::node::message::env::Env;
+
+/// The slots of each [`Pool`].
+const SLOTS: [usize; 2] = [192, 64];
+
+/// A place in the line of a pool.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Ticket(Pool, u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Slots {
+    pub(super) connections: BTreeMap<StreamId, Connection>,
+    used: [usize; 2],
+    lines: [BTreeMap<u64, Arc<str>>; 2],
+    tickets: u64,
+}
+
+impl Slots {
+    pub(super) fn has_line(&self, pool: Pool) -> bool {
+        !self.lines[pool as usize].is_empty()
+    }
+
+    pub(super) fn join_line(&mut self, pool: Pool, name: &Arc<str>) -> Ticket {
+        self.tickets += 1;
+        self.lines[pool as usize].insert(self.tickets, Arc::clone(name));
+        Ticket(pool, self.tickets)
+    }
+
+    pub(super) fn leave_line(&mut self, Ticket(pool, number): Ticket) {
+        self.lines[pool as usize].remove(&number);
+    }
+
+    /// Takes the first member from the line, if a slot is free.
+    pub(super) fn admit(&mut self, pool: Pool) -> Option<Arc<str>> {
+        let is_free = self.used[pool as usize] < SLOTS[pool as usize];
+        is_free.then(|| self.lines[pool as usize].pop_first())?.map(|(_, name)| name)
+    }
+
+    pub(super) fn insert(&mut self, id: StreamId, connection: Connection) {
+        self.used[connection.pool as usize] += 1;
+        self.connections.insert(id, connection);
+    }
+
+    /// A reset leaves no local port in `TIME_WAIT`, and loses nothing: a message stays queued until its receipt.
+    pub(super) fn close(&mut self, id: StreamId, env: &mut Env<'_>) -> Option<Connection> {
+        let connection = self.connections.remove(&id)?;
+        self.used[connection.pool as usize] -= 1;
+        env.out.stream(id, &StreamAction::Reset);
+        Some(connection)
+    }
+
+    /// The connection that must give its slot to a member in the line. The doubtful ones get their whole timeout.
+    pub(super) fn next_to_yield(&self, pool: Pool, env: &Env<'_>) -> Option<StreamId> {
+        let yields = |it: &Connection| {
+            it.is_idle
+                || it.has_had_its_turn(env) && it.outflow().is_some_and(|it| !it.is_in_flight())
+                || it.is_silent(env) && pool == Pool::Main
+        };
+        let candidates = self.connections.iter().filter(|(_, it)| it.pool == pool && yields(it));
+        candidates.min_by_key(|(_, it)| (!it.is_idle, it.heard_at)).map(|(id, _)| *id)
+    }
+}
