@@ -79,7 +79,10 @@ const KNOWN: &[(&str, &str)] = &[
         "Times that the messages of an embedded member had to be sent again",
     ),
     ("uwasa.messages.given_up", "Messages that an embedded member has given up"),
-    ("uwasa.messages.refused", "Streams of messages refused because the application was behind"),
+    (
+        "uwasa.messages.refused",
+        "Times that a sender of messages had to wait because the application was behind",
+    ),
     ("uwasa.search.answers", "Members that answered a search for reachable members"),
     ("uwasa.search.pings", "Pings of searches for reachable members"),
 ];

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod members;
+mod process;
 mod round;
 mod table;
 mod usage;

@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::cluster::COUNT;
 use crate::members::Member;
-use crate::usage::{Counters, Rates, memory_kib};
+use crate::process::memory_kib;
+use crate::usage::{Counters, Rates};
 use crate::views::{Observer, Views};
 
 const SECOND: Duration = Duration::from_secs(1);

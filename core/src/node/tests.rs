@@ -247,7 +247,9 @@ impl Wire {
             }
             return;
         }
-        if self.nodes[from].as_ref().is_some_and(|it| it.awaits_drain(id)) {
+        if self.nodes[from].as_ref().is_some_and(|it| it.awaits_drain(id))
+            && !self.in_flight.values().any(|it| matches!(it, (node, Delivery::Drained { id: other }) if (*node, *other) == (from, id)))
+        {
             self.deliver(from, Delivery::Drained { id });
         }
         let Some(&(to, theirs)) = self.peers.get(&(from, id)) else { return };

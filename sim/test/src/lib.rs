@@ -47,7 +47,10 @@
 //! ```toml
 //! [profile.dev.package]
 //! uwasa-core.opt-level = 2
-//! uwasa-sim-engine.opt-level = 2
+//! uwasa-sim-engine.opt-level = 1
+//! weezl.opt-level = 2
+//! aes.opt-level = 2
+//! polyval.opt-level = 2
 //! ```
 
 mod arrivals;

@@ -1,5 +1,8 @@
 //! Messages between applications on slow lines and under faults, in virtual time.
 
+#[path = "messages/request.rs"]
+mod request;
+
 use std::time::Duration;
 
 use uwasa::{Application, Context, Event};

@@ -64,6 +64,8 @@ fn steady_messages_share_one_connection_which_closes_when_it_is_idle() {
     }
     assert_eq!(wire.node(0).streams.dialed, dialed + 1);
     wire.run(11_000 * MILLI);
+    assert_eq!((wire.connections(0), wire.node(1).streams.inbound_len()), (0, 0));
+    wire.run(10_000 * MILLI);
     assert!(wire.nodes.iter().flatten().all(|it| it.streams.messages.is_none()));
     assert!(
         !wire
@@ -107,7 +109,7 @@ fn senders_to_a_slow_reader_take_turns_and_send_nothing_in_vain() {
     let long = wire.messages.iter().filter(|it| it.2 > 1);
     let mut senders = Vec::from_iter(long.map(|it| it.1.as_str()));
     senders.dedup();
-    assert_eq!(senders, ["n0", "n1", "n2", "n1", "n2", "n1"]);
+    assert_eq!(senders, ["n0", "n1", "n2", "n0", "n1", "n2", "n1"]);
     assert_eq!(wire.messages.len(), 69);
     assert!(wire.node(0).stats().stream_bytes_in < 16 * MIB as u64 + 100_000);
 }

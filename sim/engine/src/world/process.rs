@@ -154,6 +154,8 @@ impl World<'_> {
         let now = self.local_now(node);
         if let Some(state) = self.nodes[node as usize].as_mut() {
             state.stop(&mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });
+            // All hosts share the outbox, so the notes about abandoned messages would count for the next one that has an input.
+            while self.outbox.take_note().is_some() {}
             self.drain(node);
             self.forget_answers();
         }

@@ -21,6 +21,8 @@ use uwasa_platform_runtime::net::reveal_progress;
 
 /// Less than this is written only after the driver's other requests, so that many small messages share a system call.
 const GATHER_BYTES: usize = 16 << 10;
+/// Only a peer that sends and never reads lets so much pile up.
+const UNSENT_BYTES_MAX: usize = 1 << 20;
 
 /// Puts a link into the queue of those that need the driver, once.
 #[derive(Debug)]
@@ -100,6 +102,10 @@ impl Link {
             {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(len) => self.unsent.advance(len),
+                // The node sends grants without waiting for the socket, and has forgotten a connection whose peer has finished.
+                Poll::Pending if self.has_ended || self.unsent.len() > UNSENT_BYTES_MAX => {
+                    return Err(io::ErrorKind::TimedOut.into());
+                }
                 Poll::Pending => return Ok(false),
             }
         }

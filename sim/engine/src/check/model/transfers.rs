@@ -280,7 +280,7 @@ impl Process {
         Ok(())
     }
 
-    /// A node gives up messages only after its last attempt, or when their receiver is no longer listed.
+    /// A node gives up messages only after its last attempt, when their receiver is no longer listed, or when it shuts down.
     pub(super) fn check_given_up(&mut self, step: &Step<'_>) -> Verdict {
         for (name, count, has_failed) in &step.outputs.given_up {
             let (status, transfers) = (self.status_of(name, step), &mut self.streams.transfers);
@@ -288,7 +288,9 @@ impl Process {
             let is_alive = status == Some(MemberStatus::Alive);
             let attempts = if is_alive { ATTEMPTS } else { status.is_some().into() };
             ensure!(
-                (*has_failed && queue.failures >= attempts || status.is_none())
+                (*has_failed && queue.failures >= attempts
+                    || status.is_none()
+                    || step.node.deadline().is_none())
                     && *count <= queue.payloads.len(),
                 "gives up {count} messages to {name} after {} failed attempts",
                 queue.failures
