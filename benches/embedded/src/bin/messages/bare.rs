@@ -1,5 +1,7 @@
 //! A Tokio TCP connection without framing. Each end reads into one buffer that it keeps.
 
+use std::net::Ipv4Addr;
+
 use anyhow::Result;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -13,7 +15,7 @@ pub struct Bare {
 
 impl Bare {
     pub async fn connect() -> Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let ends = [TcpStream::connect(listener.local_addr()?).await?, listener.accept().await?.0];
         ends.iter().try_for_each(|it| it.set_nodelay(true))?;
         Ok(Self { ends, buffers: [vec![1; STREAM_BYTES], vec![1; STREAM_BYTES]] })

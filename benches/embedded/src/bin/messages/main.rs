@@ -30,12 +30,19 @@ struct Slice {
     cpu_micros_each: f64,
 }
 
-/// Repeats a step, which handles `count` requests or messages, for one slice.
-async fn slice(count: u32, mut step: impl AsyncFnMut() -> Result<()>) -> Result<Slice> {
+#[derive(Clone, Copy)]
+enum Work {
+    Requests,
+    Stream,
+}
+
+async fn slice(pair: &mut impl Pair, work: Work) -> Result<Slice> {
     let (start, cpu, mut done) = (Instant::now(), process::cpu_time()?, 0.0);
     while start.elapsed() < SLICE {
-        step().await?;
-        done += f64::from(count);
+        done += match work {
+            Work::Requests => pair.ask().await.map(|()| 1.0)?,
+            Work::Stream => pair.stream(STREAM_ROUND).await.map(|()| f64::from(STREAM_ROUND))?,
+        };
     }
     let cpu_micros = (process::cpu_time()? - cpu).as_secs_f64() * 1e6;
     Ok(Slice {
@@ -61,12 +68,14 @@ async fn measure(seconds: usize) -> Result<()> {
     let (mut ours, mut bare) = (members::Members::start().await?, bare::Bare::connect().await?);
     let (mut requests, mut streams) = (Vec::new(), Vec::new());
     for _ in 0..seconds {
-        let first = slice(1, async || ours.ask().await).await?;
-        requests.push([first, slice(1, async || bare.ask().await).await?]);
+        requests.push([
+            slice(&mut ours, Work::Requests).await?,
+            slice(&mut bare, Work::Requests).await?,
+        ]);
     }
     for _ in 0..seconds.div_ceil(4) {
-        let first = slice(STREAM_ROUND, async || ours.stream(STREAM_ROUND).await).await?;
-        streams.push([first, slice(STREAM_ROUND, async || bare.stream(STREAM_ROUND).await).await?]);
+        streams
+            .push([slice(&mut ours, Work::Stream).await?, slice(&mut bare, Work::Stream).await?]);
     }
     println!("| | uwasa | bare TCP | ratio |\n|---|--:|--:|--:|");
     row("requests of 2 kB with their answers, per second", &requests, 0, |it| it.per_second);

@@ -33,13 +33,15 @@ pub async fn idle_memory() -> Result<(f64, f64)> {
         members.push(start(&format!("m{index}")).await?);
     }
     // After the second round, each has the first member's whole list.
-    for (node, _) in members[1..].iter().chain(&members[1..]) {
-        node.join([members[0].0.addr()]).await?;
+    for _ in 0..2 {
+        for (node, _) in &members[1..] {
+            node.join([members[0].0.addr()]).await?;
+        }
     }
     sleep(Duration::from_secs(3)).await;
     let unconnected = memory_kib()?;
     for from in 0..members.len() {
-        for to in (0..members.len()).filter(|it| *it != from) {
+        for to in (0..from).chain(from + 1..members.len()) {
             members[from].0.send(members[to].0.name(), vec![1; STREAM_BYTES]).await?;
             message(&mut members[to].1).await?;
         }
