@@ -138,6 +138,12 @@ impl Budget {
         self.lock().by_member.contains_key(to)
     }
 
+    /// The bytes that wait for this member.
+    #[must_use]
+    pub fn queued(&self, to: &str) -> usize {
+        self.lock().by_member.get(to).map_or(0, |it| it.all)
+    }
+
     /// Admits a claim behind those that wait. If it does not fit, it is refused, or joins the line if it `may_wait`.
     fn claim(&self, to: &str, len: usize, is_short: bool, may_wait: bool) -> Result<Charge, Full> {
         let cost = len + if is_short { MESSAGE_OVERHEAD } else { 0 };

@@ -20,6 +20,11 @@ use uwasa_driver::task;
 use crate::events::{Events, Hub};
 use crate::seeds::Seeds;
 
+/// Before it copies a message of this length into a queue that holds so much, `send` lets other tasks run. Tokio would let a loop
+/// copy 128 messages first, which keeps the driver from its socket and takes fresh memory for all of them.
+const YIELD_LEN: usize = 16 << 10;
+const YIELD_QUEUED: usize = 512 << 10;
+
 /// A running member. Clones are handles to the same one.
 ///
 /// Dropping the last handle stops it, and frees its tasks and ports in the background. The others then see a failure, so call
@@ -179,6 +184,9 @@ impl Node {
     /// [`Error::UnknownMember`], or [`Error::TooLarge`] above 4 MiB.
     pub async fn send(&self, to: &str, payload: impl AsRef<[u8]>) -> Result<(), Error> {
         let is_short = self.limits().message(to, self.hub.can_address(to), payload.as_ref())?;
+        if payload.as_ref().len() >= YIELD_LEN && self.budget.queued(to) >= YIELD_QUEUED {
+            tokio::task::yield_now().await;
+        }
         let payload = self.budget.charge_in_turn(to, payload, is_short).await?;
         self.driver.send_message(to.into(), payload).await.then_some(()).ok_or(Error::Stopped)
     }

@@ -74,11 +74,11 @@ const REQUESTS: usize = 256;
 const BATCH: usize = 64;
 /// What the datagrams of one turn may take. One that unpacks to a mebibyte takes milliseconds.
 const BATCH_TIME: Duration = Duration::from_millis(1);
-/// The largest UDP payload.
-const DATAGRAM_BYTES_MAX: usize = 65_507;
+/// Holds the largest UDP payload, or one read of a connection for application messages.
+const BUFFER_BYTES: usize = 256 << 10;
 
 thread_local! {
-    static BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; DATAGRAM_BYTES_MAX]);
+    static BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; BUFFER_BYTES]);
 }
 
 /// What a driver needs to start.
