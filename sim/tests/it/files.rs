@@ -117,8 +117,10 @@ fn stored_files_of_every_version_are_read() {
 #[test]
 fn stored_sweeps_are_merged_without_a_change() {
     // The second has a split and a query, whose figures were added to format 1. The third adds expectations and an
-    // outage without an end.
-    ["sweep-1", "sweep-0.1.6", "sweep-0.1.7"].into_iter().for_each(merges_without_a_change);
+    // outage without an end. The fourth adds a lower limit, a figure that was never reached, and a warning.
+    ["sweep-1", "sweep-0.1.6", "sweep-0.1.7", "sweep-limits"]
+        .into_iter()
+        .for_each(merges_without_a_change);
 }
 
 fn merges_without_a_change(sweep: &str) {

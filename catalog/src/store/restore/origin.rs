@@ -104,10 +104,17 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
+    use core::time::Duration;
+
     use uuid::Uuid;
+    use uwasa_core::rng::Rng;
+    use uwasa_core::time::Instant;
 
     use super::*;
+    use crate::entry::Peer;
     use crate::mutant::Planted;
+    use crate::replica::{Input, Output, Replica, Settings};
+    use crate::storage::{self, Compaction, DIR, Files as _, MemoryFiles};
     use crate::store::Chunks;
     use crate::store::restore::{Backup, Step, read_backup};
 
@@ -151,5 +158,72 @@ mod tests {
         let mut bytes = Vec::new();
         assert!(Backup::of(&with).write(&mut bytes).is_ok());
         assert!(read_backup(&bytes[..], &mut |chunk| chunk.origins.is_empty()).is_ok());
+    }
+
+    /// The data directory of a server of 0.1.7. It restored a backup without a cluster id, one of Consul, and one with a cluster
+    /// id. It then took a snapshot, restored the first backup again, and wrote the key `after-restore`.
+    fn stored_directory() -> MemoryFiles {
+        macro_rules! stored {
+            ($name:literal) => {
+                (
+                    $name,
+                    &include_bytes!(concat!(
+                        "../../../../consul/tests/data/origins/srv-1/server/",
+                        $name
+                    ))[..],
+                )
+            };
+        }
+        let files = MemoryFiles::new();
+        files.create_dir(DIR).unwrap();
+        for (name, bytes) in [
+            stored!("identity"),
+            stored!("image-00000000000000000159"),
+            stored!("log-00000000000000000156"),
+            stored!("synced"),
+        ] {
+            files.replace(&format!("{DIR}/{name}"), bytes).unwrap();
+        }
+        files
+    }
+
+    /// The state of a single server once it has applied its whole WAL.
+    fn replayed(files: &MemoryFiles) -> Store {
+        let (peer, rng) = (Peer::default(), &mut Rng::from_seed([1; 32]));
+        let (_, past, identity) =
+            storage::open(files.shared(), &peer, Compaction::default(), Planted::default(), rng)
+                .unwrap();
+        let (me, cluster, election) =
+            (identity.id, identity.cluster.unwrap(), Duration::from_secs(1));
+        let settings = Settings { me, peer, cluster, election, voters_min: 1, kept: 0 };
+        let mut replica = Replica::open(settings, past, [0; 32], Instant::ZERO).unwrap();
+        while let Some(token) = replica.take_outputs().iter().find_map(|output| match output {
+            Output::Store { token, .. } => *token,
+            _ => None,
+        }) {
+            replica.handle(Input::Stored(token), Instant::ZERO);
+        }
+        replica.store().clone()
+    }
+
+    #[test]
+    fn each_kind_of_origin_is_read_from_a_stored_snapshot_and_its_wal() {
+        let servers = ["00000000-0000-4000-8000-0000000000aa".to_owned()].into();
+        let unnamed = Origin { servers, ..Origin::default() };
+        let mut consul = Origin::default();
+        consul.add_consul_server("dc1".into(), "c63becc3-a768-42ec-0a23-c4de9a729cbd".into());
+        let named = Origin::new("dc1", 0xe90b_fe89_ecaf_7ab6);
+
+        let files = stored_directory();
+        let image = files.read("server/image-00000000000000000159").unwrap();
+        // The file begins with a CRC-32.
+        let snapshot = Snapshot::decode(&image[4..]).unwrap();
+        assert_eq!(snapshot.origins, [unnamed.clone(), consul.clone(), named.clone()]);
+
+        // The restore in the WAL makes the first origin the latest.
+        let store = replayed(&files);
+        assert_eq!(store.restores.origins, [consul, named, unnamed]);
+        let keys: Vec<_> = store.keys().all(b"").map(|(key, _)| key.clone()).collect();
+        assert_eq!(keys, ["after-restart", "after-restore", "after-snapshot", "binary", "lock"]);
     }
 }
