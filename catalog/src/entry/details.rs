@@ -3,11 +3,13 @@
 //! Servers that do not know a field skip it, and apply the change without it.
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::{
     AutopilotConfig, CaChange, Change, CheckDefinition, Entry, Guard, Listeners, QueryOptions,
     Registration, folded,
 };
+use crate::acl::{Authorizer, Identity, Subject};
 
 /// Further fields of the rows that a change writes.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -23,6 +25,9 @@ pub struct Details {
     /// The caller, if ACLs apply to it. Set only when every server knows this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) guard: Option<Guard>,
+    /// The caller's token, if there is no guard that names it. Only the reader of the history looks at it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) accessor: Option<Uuid>,
     /// Set only when every server is at protocol level 5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) extensions: Option<Box<Extensions>>,
@@ -93,6 +98,21 @@ impl Details {
         }
     }
 
+    /// Sets the guard. Without one, the entry still names the caller's token.
+    pub(crate) fn set_caller(&mut self, caller: &Authorizer, guard: Option<Guard>) {
+        self.accessor = caller.identity.as_ref().filter(|_| guard.is_none()).and_then(accessor_of);
+        self.guard = guard;
+    }
+
+    /// The accessor of the caller's token, if ACLs applied to the change.
+    pub(crate) fn accessor(&self) -> Option<Uuid> {
+        match &self.guard {
+            Some(Guard::Stored(accessor, ..)) => Some(*accessor),
+            Some(Guard::Fetched(identity)) => accessor_of(identity),
+            None => self.accessor,
+        }
+    }
+
     /// Whether every server must be at protocol level 5.
     pub(crate) fn is_extended(&self) -> bool {
         self.extensions.is_some()
@@ -115,7 +135,11 @@ impl Details {
     }
 }
 
-/// An [`Entry`] with its details. Without details both have the same encoding.
+fn accessor_of(identity: &Identity) -> Option<Uuid> {
+    if let Subject::Token(accessor) = identity.subject { Some(accessor) } else { None }
+}
+
+/// An [`Entry`] with its details. Without details and a wall time, both have the same encoding.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Command {
@@ -126,13 +150,23 @@ pub struct Command {
     /// Further fields of the rows that it writes.
     #[serde(default, skip_serializing_if = "Details::is_empty")]
     pub details: Details,
+    /// The leader's wall clock at the proposal, in nanoseconds since 1970. The history needs it, because `at` stands still
+    /// while there is no leader. It changes no row.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) wall: Option<u64>,
 }
 
 impl Command {
     /// A command proposed at cluster time `at`.
     #[must_use]
     pub fn new(at: u64, change: Change, details: Details) -> Self {
-        Self { at, change, details }
+        Self { at, change, details, wall: None }
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        super::encode(self, &mut bytes);
+        bytes
     }
 }
 

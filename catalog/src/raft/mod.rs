@@ -14,6 +14,7 @@ mod log;
 mod receive;
 pub mod record;
 mod recovery;
+mod replay;
 mod restart;
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,7 @@ use crate::store::Store;
 use log::{Log, conf_state};
 pub(crate) use recovery::apply;
 pub use recovery::{LogCorruption, RecoveredState};
+pub(crate) use replay::Replay;
 use ticker::Ticker;
 pub(crate) use vote::read as vote;
 

@@ -61,7 +61,7 @@ pub(super) fn as_marker<'a>(record: &Record<'a>, at: usize) -> Option<&'a [u8]> 
 }
 
 /// The end of the segment before, as a segment states it.
-fn stated_previous(segment: &[u8]) -> Option<Position> {
+pub(super) fn stated_previous(segment: &[u8]) -> Option<Position> {
     let Next::Record(record, _) = record::next(segment, 0) else { return None };
     let mut rest = as_marker(&record, 0)?;
     Some(Position::new(rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?))
@@ -94,6 +94,11 @@ impl Watermark {
             }
         }
         self.end = end;
+    }
+
+    /// How far the WAL is synced.
+    pub(crate) fn end(&self) -> Position {
+        self.end
     }
 
     /// The index of the last synced entry.

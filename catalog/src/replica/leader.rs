@@ -1,9 +1,9 @@
 //! How a replica begins and ends its leadership, and what it does meanwhile without a request.
 
-use uwasa_core::time::Instant;
+use uwasa_core::time::{Instant, duration_nanos};
 
 use super::{Failure, Replica, autopilot};
-use crate::entry::{Change, Entry, ServerId};
+use crate::entry::{Change, Command, Details, ServerId};
 use crate::mutant::Mutant;
 
 impl Replica {
@@ -24,6 +24,11 @@ impl Replica {
         }
     }
 
+    /// The nanoseconds since 1970, if they are known.
+    pub(super) fn wall_time(&self, now: Instant) -> Option<u64> {
+        self.epoch.map(|epoch| duration_nanos(epoch).saturating_add(now.as_nanos()))
+    }
+
     /// Starts ReadIndex rounds, expires sessions and runs autopilot.
     pub(super) fn run_leader_tasks(&mut self, now: Instant) {
         self.reads.retry(now, self.stall_timeout() / 2);
@@ -35,10 +40,9 @@ impl Replica {
                 break;
             }
             let at = self.clock.map_or(0, |(at, since)| at.saturating_add(now.nanos_since(since)));
-            let mut bytes = Vec::new();
-            Entry { at, change: Change::DestroySession(session) }.encode(&mut bytes);
+            let (change, wall) = (Change::DestroySession(session), self.wall_time(now));
             // If the proposal is dropped, the next scan repeats it.
-            self.raft.propose(bytes);
+            self.raft.propose(Command { at, change, details: Details::default(), wall }.encode());
             self.session_timers.last_destruction = self.raft.last();
         }
         if let Some(change) = autopilot::next(self, now) {

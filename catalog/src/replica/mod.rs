@@ -67,6 +67,8 @@ pub struct Replica {
     pub(crate) memory: u64,
     /// See [`Store::set_sweep_interval`].
     pub(crate) sweep_interval: Option<u64>,
+    /// The time since 1970 at [`Instant::ZERO`], if it is known.
+    pub(crate) epoch: Option<core::time::Duration>,
     /// The cluster time and the local time when this server became a ready leader; `None` in other roles.
     clock: Option<(u64, Instant)>,
     /// Pending proposals by log index, with their term and request id.
@@ -117,6 +119,7 @@ impl Replica {
             replacement: None,
             memory: u64::MAX,
             sweep_interval: None,
+            epoch: None,
             clock: None,
             changes: BTreeMap::new(),
             contacts: Contacts::default(),
@@ -359,11 +362,8 @@ impl Replica {
                 state.enforce_preconditions(&mut change, &mut details);
             }
         }
-        self.submit(id, now, |at| {
-            let mut bytes = Vec::new();
-            entry::encode(&Command::new(at, change, details), &mut bytes);
-            bytes
-        });
+        let wall = self.wall_time(now);
+        self.submit(id, now, |at| Command { at, change, details, wall }.encode());
     }
 
     /// Proposes a step of a restore, like [`Self::propose`]. Every server must know such steps.

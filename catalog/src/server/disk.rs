@@ -118,6 +118,9 @@ impl Server {
         if let Some((index, hash)) = done.hash() {
             return self.on_hash(index, hash);
         }
+        if let Some(result) = done.pruned() {
+            return self.pruning.finish(result, now);
+        }
         let (Stage::Running(replica), Some(writer)) = (&mut self.stage, &mut self.disk.writer)
         else {
             return;

@@ -15,6 +15,7 @@ use crate::raft::LogId;
 use crate::replica::bootstrap::BootstrapMessage;
 use crate::replica::{Answer, Ask, AskId, Health, RaftStatus, Verdict};
 use crate::rpc::Hello;
+use crate::storage::history::Retention;
 use crate::storage::{Compaction, Done, Job};
 use crate::store::restore::Step;
 use crate::store::{Snapshot, Store, Topic, Watched};
@@ -41,6 +42,13 @@ pub struct Settings {
     /// The nanoseconds between two sweeps of the journal of deltas, for simulations that are too short for the usual interval.
     #[doc(hidden)]
     pub sweep_interval: Option<u64>,
+    /// The limits of `server/history/`; `None` if compaction deletes its files.
+    #[doc(hidden)]
+    pub history: Option<Retention>,
+    /// The time since 1970 at [`Instant::ZERO`], until [`Server::set_wall_clock`](super::Server::set_wall_clock) corrects it.
+    /// With `None`, entries get no wall time.
+    #[doc(hidden)]
+    pub epoch: Option<Duration>,
     /// The advertised address of the server port.
     pub(crate) address: String,
     /// The memory of the process, in bytes.
@@ -61,6 +69,8 @@ impl Settings {
             autopilot: None,
             has_seeds: false,
             sweep_interval: None,
+            history: None,
+            epoch: None,
             address: String::new(),
             memory: u64::MAX,
         }
@@ -190,6 +200,9 @@ pub struct View {
     /// The size of the state at which this server, as the leader, refuses new data.
     #[doc(hidden)]
     pub state_limit: u64,
+    /// How many seconds back the retained history reaches.
+    #[doc(hidden)]
+    pub history_seconds: u64,
     /// The result of the last state check.
     pub(crate) verdict: Arc<Verdict>,
 }

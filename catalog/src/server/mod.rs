@@ -13,6 +13,7 @@ mod io;
 mod levels;
 mod markers;
 mod moved;
+mod pruning;
 mod publish;
 mod quota;
 mod rejoin;
@@ -25,6 +26,7 @@ mod transfer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use uwasa_core::collections::CollectTree as _;
@@ -64,6 +66,7 @@ pub struct Server {
     cluster: Option<ClusterId>,
     stage: Stage,
     disk: Disk,
+    pruning: pruning::Pruning,
     quota: quota::Quota,
     roster: Roster,
     bootstrap_warning: BootstrapWarning,
@@ -109,7 +112,7 @@ impl Server {
     /// The data directory is damaged, or cannot be read or written.
     pub fn open(
         mut settings: Settings,
-        files: Option<Arc<dyn Files>>,
+        mut files: Option<Arc<dyn Files>>,
         seed: [u8; 32],
         now: Instant,
     ) -> Result<Self, StartError> {
@@ -117,6 +120,7 @@ impl Server {
         // A restart reads the WAL since the last snapshot into memory.
         let bytes = &mut settings.compaction.snapshot_bytes;
         *bytes = (settings.memory / 16).min(*bytes);
+        let pruning = pruning::Pruning::new(&settings, &mut files, now);
         let Settings { peer, compaction, mutant, .. } = &settings;
         let (writer, past, mut identity) = match files {
             Some(files) => {
@@ -144,6 +148,7 @@ impl Server {
             stage: Stage::Bootstrapping(Box::new(bootstrap)),
             markers: markers::Markers::new(writer.as_ref()),
             disk: Disk::new(writer),
+            pruning,
             roster: Roster::default(),
             bootstrap_warning: BootstrapWarning::default(),
             asks: BTreeSet::new(),
@@ -218,6 +223,15 @@ impl Server {
         }
     }
 
+    /// Tells the time since 1970, which a leader writes into its entries for `consul kv history`.
+    #[doc(hidden)]
+    pub fn set_wall_clock(&mut self, wall: Duration, now: Instant) {
+        self.settings.epoch = Some(wall.saturating_sub(Duration::from_nanos(now.as_nanos())));
+        if let Stage::Running(replica) = &mut self.stage {
+            replica.epoch = self.settings.epoch;
+        }
+    }
+
     /// Takes the outputs produced since the last call.
     #[doc(hidden)]
     pub fn take_effects(&mut self) -> Vec<Output> {
@@ -238,6 +252,7 @@ impl Server {
         own.into_iter()
             .chain(recovery)
             .chain(self.disk.deadline())
+            .chain(self.pruning.deadline())
             .chain(self.transfers.iter().map(|it| it.until))
             .min()
     }
@@ -272,6 +287,7 @@ impl Server {
         if self.markers.has_begun {
             return;
         }
+        self.outputs.extend(self.pruning.poll(now).map(Output::Disk));
         self.poll_bootstrap(now);
         self.poll_rejoin(now);
         log_failure(self.poll_moved(now));
@@ -406,6 +422,8 @@ impl Server {
             .map_err(StartError::Replica)?;
         replica.memory = self.settings.memory;
         replica.sweep_interval = self.settings.sweep_interval;
+        replica.epoch = self.settings.epoch;
+        self.disk.writer.iter().for_each(|it| self.pruning.keep_through(it.last_snapshot().index));
         replica.initial_autopilot = self.settings.autopilot;
         self.stage = Stage::Running(Box::new(replica));
         (self.cluster, self.waits) = (Some(cluster), None);
@@ -443,7 +461,10 @@ impl Server {
                     }
                     self.disk.unwritten.add(token, first, records);
                 }
-                replica::Output::Replace(snapshot) => self.disk.unwritten.replace(snapshot),
+                replica::Output::Replace(snapshot) => {
+                    self.pruning.keep_through(snapshot.index);
+                    self.disk.unwritten.replace(snapshot);
+                }
                 replica::Output::Answer { id, result } => {
                     answers.push((id, result.map_err(Failed::from)))
                 }

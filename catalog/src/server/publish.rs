@@ -60,6 +60,7 @@ impl Server {
             self.disk.writer.as_ref().map(Writer::last_snapshot).unwrap_or_default();
         let raft = replica.status(now);
         let is_same = (lease_expiry, last_snapshot) == (old.lease_expiry, old.last_snapshot)
+            && self.pruning.seconds == old.history_seconds
             && Arc::ptr_eq(&self.state_check.verdict, &old.verdict);
         if is_same && !has_applied && status.is_none() && raft == old.raft {
             return;
@@ -84,6 +85,7 @@ impl Server {
             raft,
             last_snapshot,
             state_limit,
+            history_seconds: self.pruning.seconds,
             verdict,
         });
         self.outputs.push(Output::Update(Arc::clone(&self.view), changes));

@@ -2,7 +2,9 @@
 
 use core::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
+use super::history::Retainer;
 use super::snapshots::{self, Saved};
 use super::wal::Wal;
 use super::{Files, StorageError};
@@ -52,14 +54,14 @@ impl Batch {
     }
 }
 
-/// Where a [`Job`] runs. A server has at most one WAL write, one snapshot and one hash in progress.
+/// Where a [`Job`] runs. A server has at most one WAL write, one snapshot, one hash and one pruning in progress.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Lane {
     /// A sole voter's WAL write. It has no heartbeats to send, so the server's own thread can wait for the disk.
     Inline,
     /// A WAL write on another thread, so that heartbeats never wait for the disk.
     Wal,
-    /// A snapshot or a hash of the state. It may take long, and must not delay WAL writes.
+    /// A snapshot, a hash of the state, or the pruning of the history. It may take long, and must not delay WAL writes.
     Background,
 }
 
@@ -74,6 +76,7 @@ pub(super) enum Work {
     Append(Wal, Batch),
     Snapshot(Arc<dyn Files>, SnapshotView),
     Hash(Store),
+    Prune(Arc<Retainer>),
 }
 
 /// The result of a [`Job`].
@@ -85,12 +88,19 @@ pub(super) enum Outcome {
     Snapshot(Result<Saved, StorageError>),
     /// The index of a state, and its hash.
     Hash(u64, u64),
+    /// How far back the history reaches.
+    Pruned(Result<Duration, StorageError>),
 }
 
 impl Job {
     /// A job that hashes a state.
     pub(crate) fn hash(store: Store) -> Self {
         Self { lane: Lane::Background, work: Box::new(Work::Hash(store)) }
+    }
+
+    /// A job that enforces the limits of the history.
+    pub(crate) fn prune(retainer: Arc<Retainer>) -> Self {
+        Self { lane: Lane::Background, work: Box::new(Work::Prune(retainer)) }
     }
 
     /// Where the job is to run.
@@ -104,7 +114,7 @@ impl Job {
     pub fn records(&self) -> &[u8] {
         match &*self.work {
             Work::Append(_, batch) => &batch.records,
-            Work::Snapshot(..) | Work::Hash(_) => &[],
+            Work::Snapshot(..) | Work::Hash(_) | Work::Prune(_) => &[],
         }
     }
 
@@ -139,6 +149,7 @@ impl Job {
                 Outcome::Appended(wal, batch, result)
             }
             Work::Hash(store) => Outcome::Hash(store.index(), store.state_hash()),
+            Work::Prune(retainer) => Outcome::Pruned(retainer.prune()),
             Work::Snapshot(files, view) => {
                 Outcome::Snapshot(snapshots::write(&*files, &view.snapshot()))
             }
@@ -152,12 +163,18 @@ impl Done {
         if let Outcome::Hash(index, hash) = *self.0 { Some((index, hash)) } else { None }
     }
 
+    /// The result of [`Job::prune`].
+    pub(crate) fn pruned(&self) -> Option<&Result<Duration, StorageError>> {
+        if let Outcome::Pruned(result) = &*self.0 { Some(result) } else { None }
+    }
+
     /// Why the job failed, if it did.
     #[must_use]
     pub fn error(&self) -> Option<&StorageError> {
         match &*self.0 {
             Outcome::Appended(_, _, result) => result.as_ref().err(),
             Outcome::Snapshot(result) => result.as_ref().err(),
+            Outcome::Pruned(result) => result.as_ref().err(),
             Outcome::Hash(..) => None,
         }
     }

@@ -7,6 +7,8 @@
 mod data_dir;
 mod error;
 mod files;
+#[doc(hidden)]
+pub mod history;
 mod job;
 mod memory;
 mod set_aside;

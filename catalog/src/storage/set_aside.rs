@@ -1,7 +1,10 @@
 //! Moves a log that conflicts with the cluster's into a data directory of its own, `conflict-N`.
 
+use std::io::ErrorKind;
+
 use super::data_dir::IDENTITY;
 use super::files::{DIR, Files, failed, numbered, numbers, sync};
+use super::history::FOLDER;
 use super::{StorageError, snapshots, wal};
 use crate::raft::wal::Watermark;
 
@@ -10,6 +13,23 @@ const MARKER: &str = "server/conflict";
 
 pub(super) fn request(files: &dyn Files, watermark: &Watermark) -> Result<(), StorageError> {
     files.replace(MARKER, &watermark.encode()).map_err(failed(files, "write", MARKER))
+}
+
+/// The retained files belong to the log that is set aside. Beside the leader's entries they would tell a false history.
+fn move_history(files: &dyn Files, aside: &str) -> Result<(), StorageError> {
+    let (names, target) = (files.list(FOLDER).unwrap_or_default(), format!("{aside}/{FOLDER}"));
+    if names.is_empty() {
+        return Ok(());
+    }
+    files.create_dir(&target).map_err(failed(files, "create", &target))?;
+    for name in names.iter().map(|name| format!("{FOLDER}/{name}")) {
+        match files.rename(&name, &format!("{aside}/{name}")) {
+            // A pruning may still be running.
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            moved => moved.map_err(failed(files, "move", &name))?,
+        }
+    }
+    [&target, FOLDER].into_iter().try_for_each(|it| sync(files, it))
 }
 
 /// Carries out a request, if there is one.
@@ -23,6 +43,7 @@ pub(super) fn complete(files: &dyn Files) -> Result<(), StorageError> {
     let (dir, identity) = (format!("{aside}/{DIR}"), format!("{aside}/{IDENTITY}"));
     files.create_dir(&dir).map_err(failed(files, "create", &dir))?;
     ["", &aside].into_iter().try_for_each(|it| sync(files, it))?;
+    move_history(files, &aside)?;
     for prefix in [snapshots::PREFIX, wal::PREFIX] {
         for name in numbers(files, prefix)?.into_iter().map(|it| numbered(prefix, it)) {
             files

@@ -55,9 +55,17 @@ pub(super) fn newest(files: &dyn Files) -> Result<Newest, StorageError> {
 }
 
 fn read(files: &dyn Files, name: &str) -> Result<(Snapshot, Saved), StorageError> {
+    decode(files, name, files.open_read(name).map_err(failed(files, "read", name))?)
+}
+
+/// Verifies and decodes the open snapshot file that has this name.
+pub(super) fn decode(
+    files: &dyn Files,
+    name: &str,
+    file: Box<dyn ReadFile>,
+) -> Result<(Snapshot, Saved), StorageError> {
     let corrupt =
         |problem| StorageError::Corrupt { path: files.path(name), problem, is_salvageable: false };
-    let file = files.open_read(name).map_err(failed(files, "read", name))?;
     let mut file = BufReader::with_capacity(BUFFER_BYTES, file);
     // Verified first: a damaged length must not be allocated.
     let bytes = verify(&mut file)

@@ -146,7 +146,7 @@ impl Writer {
                 }
                 Finished::Other
             }
-            Outcome::Hash(..) => Finished::Other,
+            Outcome::Hash(..) | Outcome::Pruned(_) => Finished::Other,
         }
     }
 }

@@ -85,6 +85,12 @@ pub enum Mutant {
     /// A logout is acknowledged, and its token stays.
     #[doc(hidden)]
     LogoutKeepsToken,
+    /// Compaction deletes some of the segments that it should move to the history.
+    #[doc(hidden)]
+    HistorySkipsSegment,
+    /// After a gap, the reader of the history goes on with the state that it has replayed, not with the snapshot.
+    #[doc(hidden)]
+    HistoryCrossesGap,
 }
 
 impl Mutant {
@@ -124,6 +130,8 @@ impl Mutant {
         (Self::RecoverStaysArmed, "recover_stays_armed"),
         (Self::LatecomerWins, "latecomer_wins"),
         (Self::RetiredServersBootFirst, "retired_servers_boot_first"),
+        (Self::HistorySkipsSegment, "history_skips_segment"),
+        (Self::HistoryCrossesGap, "history_crosses_gap"),
     ];
 
     /// Those in ACLs.

@@ -66,6 +66,12 @@ keys! {
         "autopilot.disable_upgrade_migration", Switch, ENTERPRISE;
     }
 
+    /// How much of its compacted WAL a server keeps for `consul kv history`.
+    section HistoryConfig {
+        "history.retention", Duration, Start => retention: Duration;
+        "history.max_mb", Number, Start => max_mb: u64 = 1_024, if is_not_zero;
+    }
+
     // Other settings of the cluster.
     section _ {
         "non_voting_server", Switch, Ignored("this server becomes a voter like any other"), flag "non-voting-server" @ 31;

@@ -66,6 +66,8 @@ pub(super) enum CliError {
     Kv(#[from] KvError),
     #[error(transparent)]
     Import(#[from] ImportError),
+    #[error("Error! {0}")]
+    Undo(#[from] super::undo::UndoError),
     #[error(transparent)]
     Lock(#[from] LockError),
     #[error(transparent)]

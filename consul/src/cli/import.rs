@@ -201,7 +201,7 @@ fn row(item: Node, prefix: &str, checker: &mut Checker<'_>) -> Row {
 }
 
 /// Why `PUT /v1/kv/KEY` would not write this key.
-fn key_problem(key: &str) -> Option<&'static str> {
+pub(super) fn key_problem(key: &str) -> Option<&'static str> {
     if key.is_empty() {
         Some("be empty")
     } else if key.starts_with('/') {

@@ -31,6 +31,7 @@ mod table;
 mod text;
 mod tls;
 mod top;
+mod undo;
 mod watch;
 mod why;
 

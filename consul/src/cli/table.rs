@@ -4,6 +4,7 @@ mod acl;
 mod forms;
 mod logins;
 mod operations;
+mod undo;
 
 use uwasa_agent::manual;
 use uwasa_core::collections::Order as _;
@@ -11,8 +12,8 @@ use uwasa_core::collections::Order as _;
 use super::call::{Call, CommandResult};
 use super::error::ArgumentError;
 use super::{
-    agents, catalog, debug, env, event, exec, export, import, keyring, kv, lock, manual as pages,
-    members, services, tls, watch, why,
+    agents, catalog, debug, env, event, exec, import, keyring, kv, lock, manual as pages, members,
+    services, tls, watch, why,
 };
 
 /// The value type of a flag.
@@ -94,7 +95,7 @@ const fn local(command: Command) -> Command {
 
 use Kind::{Duration, List, Number, On, Switch, Text};
 
-static COMMANDS: [Command; 36] = [
+static COMMANDS: [Command; 38] = [
     // Its flags are those of the configuration: see `config/flags.rs`.
     local(command(
         "agent",
@@ -279,7 +280,7 @@ static COMMANDS: [Command; 36] = [
         ],
         kv::delete,
     ),
-    command("kv export", "[PREFIX]", "Exports a KV prefix as JSON", &[], export::export),
+    undo::EXPORT,
     command(
         "kv get",
         "[KEY]",
@@ -293,6 +294,7 @@ static COMMANDS: [Command; 36] = [
         ],
         kv::get,
     ),
+    undo::HISTORY,
     command(
         "kv import",
         "DATA",
@@ -315,6 +317,7 @@ static COMMANDS: [Command; 36] = [
         ],
         kv::put,
     ),
+    undo::RESTORE,
     command(
         "leave",
         "",

@@ -16,6 +16,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use uwasa_agent::agent::lookup::Lookup;
+use uwasa_catalog::storage::history::Retention;
 use uwasa_config::consul::acl::AclConfig;
 use uwasa_config::consul::{RawConfig, declare, keys};
 
@@ -128,6 +129,14 @@ impl Config {
     /// The autopilot configuration of the files, if they have one.
     pub(crate) fn autopilot(&self) -> Option<uwasa_catalog::entry::AutopilotConfig> {
         keys::AutopilotKeys::read(&self.raw).config()
+    }
+
+    /// The limits of the history, if this agent is a server that keeps one.
+    pub(crate) fn history(&self) -> Option<Retention> {
+        let keys::HistoryConfig { retention: time, max_mb, .. } =
+            keys::HistoryConfig::read(&self.raw);
+        let is_kept = self.server && !self.dev && !time.is_zero();
+        is_kept.then(|| Retention { time, bytes: max_mb.saturating_mul(1 << 20) })
     }
 
     pub(crate) fn watch_definitions(&self) -> &[serde_json::Value] {

@@ -22,6 +22,7 @@ pub(super) fn notes(config: &Config) -> Vec<Warning> {
     notes.extend(of_services(raw));
     notes.extend(of_acls(config));
     notes.extend(of_auto_encrypt(config));
+    notes.extend(of_history(config));
     let lenient = [key!("encrypt_verify_incoming"), key!("encrypt_verify_outgoing")];
     notes.extend(
         lenient
@@ -37,6 +38,16 @@ pub(super) fn of_services(raw: &super::RawConfig) -> impl Iterator<Item = Warnin
     raw.ignored
         .iter()
         .map(|&key| Warning::IgnoredInService { key, reason: "there is no service mesh" })
+}
+
+fn of_history(config: &Config) -> Option<Warning> {
+    let (raw, retention, size) = (&config.raw, key!("history.retention"), key!("history.max_mb"));
+    let (setting, reason) = if raw.duration(retention) > 0 {
+        (retention, "only a server with a data directory keeps a history")
+    } else {
+        (raw.number(size) > 0).then_some((size, "it needs history.retention"))?
+    };
+    config.history().is_none().then_some(Warning::Ignored { setting, reason })
 }
 
 /// These do not stop the start, because earlier releases have ignored the keys.

@@ -317,6 +317,7 @@ fn settings(config: &Config, identity: &NodeIdentity, tokens: &Tokens) -> Settin
     if let Some(server) = &mut settings.server {
         (server.autopilot, server.has_seeds) =
             (config.autopilot(), !seeds::list(config).is_empty());
+        server.history = config.history();
     }
     settings.awaits_restore = config.server && takeover::consul_log(&config.data_dir).is_some();
     settings.tagged_addresses = config.addresses.tagged_addresses();

@@ -21,7 +21,7 @@ use uwasa_core::time::Instant;
 use super::inbox::{Event, Inbox};
 use super::timings::{self, Timed};
 use super::{Driver, direct};
-use crate::telemetry;
+use crate::{clock, telemetry};
 
 /// The most bytes that a link's task passes to the server itself.
 pub(super) const SMALL_BYTES: usize = 4_096;
@@ -199,7 +199,9 @@ impl Runner {
 
     fn handle(&mut self, mut inputs: Vec<Input>) {
         loop {
-            self.server.handle_all(inputs, self.driver.now());
+            let now = self.driver.now();
+            self.server.set_wall_clock(clock::wall(), now);
+            self.server.handle_all(inputs, now);
             let (mut inline, mut outputs, mut former) = (Vec::new(), Vec::new(), Vec::new());
             for output in self.server.take_effects() {
                 if let Output::Disk(job) = output {

@@ -115,6 +115,7 @@ fn current(agent: &Agent) -> Vec<(&'static str, u64)> {
             ("raft.diverged_servers", view.diverged_servers() as u64),
             ("server.isLeader", view.status.leads.into()),
         ]);
+        gauges.extend(agent.config.history().map(|_| ("history.seconds", view.history_seconds)));
         gauges.extend(agent.driver.with(|agent, _| agent.member_gauges()));
         let health = agent.driver.with(|agent, now| agent.cluster(now)).health();
         gauges.push(("autopilot.healthy", health.is_healthy.into()));

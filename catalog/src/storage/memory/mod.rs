@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 use std::io::{self, Cursor};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use super::history::FOLDER;
 use super::{Files, ReadFile, WriteFile};
 use faults::Process;
 
@@ -32,6 +34,8 @@ struct Disk {
     directory_id: u64,
     capacity: Option<u64>,
     process: Process,
+    /// The time of day. Files have no age until it is set.
+    now: Option<Duration>,
 }
 
 #[derive(Default, Debug)]
@@ -44,6 +48,8 @@ struct Inode {
     overwritten: Option<Vec<u8>>,
     /// The content that a power cut has rolled back, until the next write.
     rolled_back: Option<Vec<u8>>,
+    /// When the file was created.
+    created: Option<Duration>,
 }
 
 impl Inode {
@@ -114,7 +120,7 @@ impl Disk {
     fn create(&mut self, name: &str) -> u64 {
         self.next_inode += 1;
         let number = self.next_inode;
-        self.inodes.insert(number, Inode::default());
+        self.inodes.insert(number, Inode { created: self.now, ..Inode::default() });
         self.change_names().insert(name.to_owned(), number);
         number
     }
@@ -149,7 +155,13 @@ impl MemoryFiles {
         self.disk().capacity = bytes;
     }
 
-    /// A WAL segment or snapshot that a power cut could shorten or remove.
+    /// Sets the time of day, from which the ages of files follow.
+    #[doc(hidden)]
+    pub fn set_time(&self, now: Duration) {
+        self.disk().now = Some(now);
+    }
+
+    /// A live WAL segment or snapshot that a power cut could shorten or remove.
     #[doc(hidden)]
     #[must_use]
     pub fn unsynced_file(&self) -> Option<String> {
@@ -158,7 +170,8 @@ impl MemoryFiles {
             disk.inodes.get(number).is_some_and(|inode| inode.synced < inode.bytes.len())
                 || disk.earlier_names.first().is_some_and(|names| !names.contains_key(*name))
         };
-        let mut numbered = disk.names.iter().filter(|it| it.0.ends_with(char::is_numeric));
+        let is_live = |name: &str| name.ends_with(char::is_numeric) && !name.contains(FOLDER);
+        let mut numbered = disk.names.iter().filter(|it| is_live(it.0));
         numbered.find(is_unsynced).map(|(name, _)| name.clone())
     }
 
@@ -202,6 +215,11 @@ impl Files for MemoryFiles {
 
     fn directory_id(&self, _: &str) -> u64 {
         self.disk().directory_id
+    }
+
+    fn age(&self, name: &str) -> Option<Duration> {
+        let mut disk = self.disk();
+        disk.now?.checked_sub(disk.file(name).ok()?.created?)
     }
 
     fn exists(&self, name: &str) -> bool {

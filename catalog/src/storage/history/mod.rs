@@ -1,0 +1,20 @@
+//! The history of the state: the snapshots and WAL segments that a server still has, and every state that they yield.
+//!
+//! With a [`Retention`], compaction moves its files to `server/history/` instead of deleting them. Recovery never reads
+//! that folder. [`read`] replays it together with the live files, [`changes`] and [`keys_before`] follow one KV prefix
+//! through that replay, and a [`Plan`] says which writes bring earlier keys back.
+
+mod keys;
+mod listing;
+mod plan;
+mod reader;
+mod retention;
+#[cfg(test)]
+mod tests;
+
+pub use keys::{Change, Earlier, Effect, Item, Point, Rows, Token, changes, keys_before, rows_of};
+pub(super) use listing::FOLDER;
+pub use plan::{Action, Batch, Listed, Plan, Skip, Step};
+pub use reader::{Entry, Event, HistoryError, read};
+pub use retention::Retention;
+pub(crate) use retention::{Retainer, folder_with_files};

@@ -1,0 +1,101 @@
+//! The commands that read earlier keys from a backup or a data directory: `kv history`, `kv restore` and `kv export -from`.
+//! [`uwasa_catalog::storage::history`] makes their decisions.
+
+mod changes;
+mod restore;
+mod source;
+
+use std::fmt::Write as _;
+use std::io;
+
+use uwasa_agent::go::errors::os_text;
+use uwasa_catalog::storage::history::HistoryError;
+use uwasa_core::text::shown;
+
+use super::api::ApiError;
+use crate::backup::archive::ArchiveError;
+pub(super) use changes::history;
+pub(super) use restore::restore;
+pub(super) use source::Source;
+
+/// Why one of these commands fails.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UndoError {
+    #[error("Missing -from: name a server's data directory, or a backup")]
+    NoSource,
+    #[error("Missing PREFIX argument: name the keys to restore, or \"\" for all")]
+    NoPrefix,
+    #[error("-before needs -from with a server's data directory: a backup holds only one state")]
+    BeforeWithoutHistory,
+    #[error("-from={0} is a file: only a server's data directory has a history")]
+    NoDirectory(String),
+    #[error(
+        "-from={0} is not the data directory of a server: name the agent's data_dir, or a backup file"
+    )]
+    NoServer(String),
+    #[error(
+        "-before cannot be {0:?}: use an index such as 18311, a time such as 2027-01-04T15:58:00Z, or an age such as 1h"
+    )]
+    Point(String),
+    #[error("-format cannot be {0:?}: use pretty or json")]
+    Format(String),
+    #[error("-apply cannot be {0}: use the index that the preview names")]
+    Apply(i64),
+    #[error(
+        "-before={0} names a later point each time: with -apply, use the -before that the preview names"
+    )]
+    MovingPoint(String),
+    #[error("cannot read {path}: {}", os_text(error))]
+    Open { path: String, error: io::Error },
+    #[error("cannot read the backup {path}: {error}")]
+    Backup { path: String, error: ArchiveError },
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    #[error(
+        "ACLs hide keys under this prefix from the token: use one that may read and write all of them. Nothing was written."
+    )]
+    Filtered,
+    #[error(
+        "{key} was written or deleted after index {index}. Nothing was written. For a new preview, leave out -apply."
+    )]
+    Outdated { key: String, index: u64 },
+    #[error(
+        "Failed writing data: {cause}\n{done} of {total} keys are known to be restored. For a preview of the rest, leave out -apply."
+    )]
+    Write { cause: WriteError, done: usize, total: usize },
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum WriteError {
+    #[error(transparent)]
+    Request(#[from] Box<ApiError>),
+    #[error("{0} was written meanwhile")]
+    Conflict(String),
+    #[error("the transaction was rolled back: {0}")]
+    RolledBack(String),
+}
+
+/// Bytes as one line of text. Control characters and bytes that are not UTF-8 become escapes, also in a pipe, so that
+/// no key can forge a row of a preview.
+pub(super) fn printable(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        text += &shown(chunk.valid(), "");
+        // Writing to a string cannot fail.
+        chunk.invalid().iter().for_each(|byte| _ = write!(text, "\\x{byte:02x}"));
+    }
+    text
+}
+
+/// A prefix as `kv get` takes it, where a leading slash does not count.
+pub(super) fn prefix(argument: &str) -> &str {
+    argument.strip_prefix('/').unwrap_or(argument)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn control_characters_and_other_bytes_become_escapes() {
+        assert_eq!(super::printable(b"a\n\x1b[2J\xff\xc3\xa9"), "a\\n\\u001b[2J\\xffé");
+    }
+}

@@ -1,0 +1,164 @@
+//! `kv restore`: a preview of the writes that bring earlier keys back, and with `-apply` those writes.
+
+use bytes::Bytes;
+use serde_json::Value;
+use uwasa_agent::go::base64;
+use uwasa_catalog::storage::history::{Action, Batch, Listed, Plan, Skip, Step};
+
+use super::source::{Source, age};
+use super::{UndoError, WriteError, printable};
+use crate::cli::api::{ApiError, Params, parse, path, successful};
+use crate::cli::call::{Call, CommandResult};
+use crate::cli::error::{CliError, Context as _, QUERYING};
+use crate::cli::import::key_problem;
+use crate::cli::say;
+use crate::fetched::Fetched;
+use crate::watch::Pair;
+
+const KEYS: &str = "/v1/kv/";
+
+pub(in crate::cli) fn restore(call: &Call) -> CommandResult {
+    let prefix = super::prefix(call.only(UndoError::NoPrefix)?);
+    let previewed =
+        call.number("apply").map(|it| u64::try_from(it).map_err(|_| UndoError::Apply(it)));
+    let previewed = previewed.transpose()?;
+    if previewed.is_some() && age(call.text("before")).is_some() {
+        return Err(UndoError::MovingPoint(call.text("before").to_owned()).into());
+    }
+    let source = Source::read(call, prefix)?;
+    let (present, index) = list(call, prefix)?;
+    let plan =
+        Plan::new(&source.rows, &present, call.is("missing"), |key| key_problem(key).is_none());
+    let Some(previewed) = previewed else {
+        preview(&plan, source.fixed_point, index);
+        return Ok(0);
+    };
+    if index > previewed {
+        check_unchanged(call, &plan, previewed)?;
+    }
+    plan.0.iter().filter(|step| is_skipped(step)).for_each(|step| say(&row(step)));
+    write_all(call, &plan)?;
+    let [created, changed, deleted] = counts(&plan);
+    let name = if prefix.is_empty() { "all keys".to_owned() } else { printable(prefix.as_bytes()) };
+    say(&format!("Restored {name}: {created} created, {changed} changed, {deleted} deleted."));
+    Ok(0)
+}
+
+/// Reads a key or a prefix. Status 404 is no error.
+fn get(call: &Call, key: &str, params: Params<'_>) -> Result<Fetched, ApiError> {
+    let response =
+        call.api.runtime.block_on(call.api.send("GET", &path(KEYS, key), params, Bytes::new()))?;
+    if response.status == 404 { Ok(response) } else { successful(response) }
+}
+
+/// The present keys under the prefix, and the index of the last write or delete there.
+fn list(call: &Call, prefix: &str) -> Result<(Vec<Listed>, u64), CliError> {
+    let response = get(call, prefix, &[("recurse", "")]).context(QUERYING)?;
+    if response.is_filtered {
+        return Err(UndoError::Filtered.into());
+    }
+    let pairs: Vec<Pair> = if response.status == 404 {
+        Vec::new()
+    } else {
+        parse(KEYS, &response).context(QUERYING)?
+    };
+    let listed = |pair: Pair| Listed {
+        key: pair.key,
+        // The agent always sends valid base64.
+        value: base64::decode(&pair.value.unwrap_or_default()).unwrap_or_default().into(),
+        flags: pair.flags,
+        is_locked: !pair.session.is_empty(),
+        modify_index: pair.modify_index,
+    };
+    // Without an index, every key of the plan is checked by itself.
+    Ok((pairs.into_iter().map(listed).collect(), response.index.unwrap_or(u64::MAX)))
+}
+
+fn is_skipped(step: &Step) -> bool {
+    matches!(step.action, Action::Skip(_))
+}
+
+fn counts(plan: &Plan) -> [usize; 3] {
+    [Action::Create, Action::Change, Action::Delete].map(|action| plan.count(action))
+}
+
+fn row(step: &Step) -> String {
+    let (verb, reason) = match step.action {
+        Action::Create => ("create", ""),
+        Action::Change => ("change", ""),
+        Action::Delete => ("delete", ""),
+        Action::Skip(Skip::Locked) => ("skip", " (locked)"),
+        Action::Skip(Skip::NotUtf8) => ("skip", " (the name is not UTF-8)"),
+        Action::Skip(Skip::NoRequest) => {
+            ("skip", " (too large for a transaction, and the name is not valid in a URL)")
+        }
+    };
+    format!("{verb:<8}{}{reason}", printable(&step.key))
+}
+
+fn preview(plan: &Plan, fixed_point: Option<u64>, index: u64) {
+    plan.0.iter().for_each(|step| say(&row(step)));
+    let requests = match plan.batches().len() {
+        0 => return say("There is nothing to restore."),
+        1 => "1 transaction: atomic".to_owned(),
+        several => format!("{several} transactions: not atomic"),
+    };
+    let [create, change, delete] = counts(plan);
+    say(&format!("{create} to create, {change} to change, {delete} to delete, in {requests}."));
+    let before = fixed_point.map(|it| format!("-before={it} ")).unwrap_or_default();
+    say(&format!("Nothing was written. To write, repeat with {before}-apply={index}."));
+}
+
+/// Refuses a plan that the preview may not have shown. An absent key has no index in the listing, so it is read by itself:
+/// somebody may have deleted it on purpose since.
+fn check_unchanged(call: &Call, plan: &Plan, previewed: u64) -> Result<(), CliError> {
+    for step in plan.0.iter().filter(|step| !is_skipped(step)) {
+        let key = String::from_utf8_lossy(&step.key);
+        // Only a transaction can write a name that no URL carries, and the index of its deletion cannot be read.
+        let index = if step.action == Action::Create && key_problem(&key).is_none() {
+            get(call, &key, &[]).context(QUERYING)?.index.unwrap_or(u64::MAX)
+        } else {
+            step.index
+        };
+        if index > previewed {
+            return Err(UndoError::Outdated { key: printable(&step.key), index: previewed }.into());
+        }
+    }
+    Ok(())
+}
+
+fn write_all(call: &Call, plan: &Plan) -> Result<(), UndoError> {
+    let (mut done, total) = (0, counts(plan).iter().sum());
+    for batch in plan.batches() {
+        let written = match batch {
+            Batch::Alone(step) => write_alone(call, step).map(|()| 1),
+            Batch::Transaction(body, count) => write_transaction(call, body).map(|()| count),
+        };
+        done += written.map_err(|cause| UndoError::Write { cause, done, total })?;
+    }
+    Ok(())
+}
+
+fn write_alone(call: &Call, step: &Step) -> Result<(), WriteError> {
+    let (index, flags) = (step.index.to_string(), step.flags.to_string());
+    let (path, params) =
+        (path(KEYS, &String::from_utf8_lossy(&step.key)), [("cas", &*index), ("flags", &*flags)]);
+    let response =
+        call.api.request_blocking("PUT", &path, &params, step.value.clone()).map_err(Box::new)?;
+    if response.body.trim_ascii() == b"true" {
+        Ok(())
+    } else {
+        Err(WriteError::Conflict(printable(&step.key)))
+    }
+}
+
+fn write_transaction(call: &Call, body: String) -> Result<(), WriteError> {
+    let sent = call.api.runtime.block_on(call.api.send("PUT", "/v1/txn", &[], body.into()));
+    let response = sent.map_err(Box::new)?;
+    if response.status == 409 {
+        let report: Value = parse("/v1/txn", &response).map_err(Box::new)?;
+        let first = report["Errors"][0]["What"].as_str().unwrap_or_default();
+        return Err(WriteError::RolledBack(printable(first.as_bytes())));
+    }
+    Ok(successful(response).map(drop).map_err(Box::new)?)
+}
