@@ -68,7 +68,7 @@ impl Agent {
                     RpcRequest::Sync(_, local) => local.of(change),
                     _ => Details::default(),
                 };
-                details.guard = self.guard(&caller, Some(change));
+                details.set_caller(&caller, self.guard(&caller, Some(change)));
                 self.ask(task, Request::Propose(change.clone(), details), Wait::Proposal(None));
             }
             RpcRequest::Acl(command) => {
@@ -103,7 +103,7 @@ impl Agent {
                 match write.prepare_as(&store, caller, format, || self.new_id()) {
                     Ok(Proposal { change, mut details, pending }) => {
                         self.supersede_coordinates(&change);
-                        details.guard = self.guard(caller, Some(&change));
+                        details.set_caller(caller, self.guard(caller, Some(&change)));
                         self.ask(
                             task,
                             Request::Propose(change, details),
