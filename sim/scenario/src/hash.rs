@@ -134,6 +134,9 @@ fn write_servers(servers: &Servers, out: &mut Hasher) -> fmt::Result {
     if servers.guards != super::Guards::default() || servers.sweep_every.is_some() {
         writeln!(out, "{:?} {:?}", servers.guards, servers.sweep_every)?;
     }
+    if let Some(history) = servers.history {
+        writeln!(out, "history {history:?}")?;
+    }
     if !servers.aliases.is_empty() {
         writeln!(out, "{:?}", servers.aliases)?;
     }

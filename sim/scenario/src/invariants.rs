@@ -45,6 +45,7 @@ pub enum Feature {
     Certificates,
     StateCheck,
     Readiness,
+    History,
 }
 
 impl Feature {
@@ -56,6 +57,7 @@ impl Feature {
             Self::Certificates => servers.guards.certificate_lifetime.is_some(),
             Self::StateCheck => has(ActionKind::Diverge) || has(ActionKind::Verify),
             Self::Readiness => has(ActionKind::AskReady),
+            Self::History => servers.history.is_some(),
         }
     }
 }
@@ -321,6 +323,11 @@ pub const INVARIANTS: &[Definition] = &[
         name: "readiness",
         statement: "A server is ready if the cluster is healthy, and not while another stop would end the quorum.",
         scope: Scope::With(Feature::Readiness),
+    },
+    Definition {
+        name: "history",
+        statement: "Every state that a server's history offers as committed was the cluster's at that index.",
+        scope: Scope::With(Feature::History),
     },
     Definition {
         name: "right_datacenter",

@@ -115,6 +115,9 @@ pub struct Servers {
     /// The time between two sweeps of the journal of deltas; `None`: as in `consul`.
     #[doc(hidden)]
     pub sweep_every: Option<Nanos>,
+    /// For how long, and up to how many bytes, servers retain what compaction drops.
+    #[doc(hidden)]
+    pub history: Option<(Nanos, u64)>,
     /// The positions in `tokens` of the groups with `logins`.
     #[doc(hidden)]
     pub logins: Vec<usize>,

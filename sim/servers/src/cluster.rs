@@ -15,6 +15,7 @@ mod direct;
 mod disk;
 mod egress;
 pub(super) mod gateway;
+mod history;
 mod holders;
 mod host;
 mod issuer;

@@ -175,3 +175,21 @@ fn a_forged_login_and_a_token_that_outlives_its_logout_are_found() {
         assert_eq!(run_text(text, 1, checker).expect("a valid scenario").failures, []);
     }
 }
+
+#[test]
+fn a_history_that_skips_a_segment_or_crosses_a_gap_is_found() {
+    let text = "title = 't'
+        nodes = 3
+        servers = { count = 3, snapshot_every = 10, history = { retention = '1h' } }
+        duration = '20s'
+        work = [{ at = '0s', put = 'k', clients = 1, from = 'host1', every = '100ms' }]
+        fault = [{ at = '5s', for = '5s', partition = 'host3' }]";
+    for (name, finding) in
+        [("history_skips_segment", "has a gap"), ("history_crosses_gap", "never had")]
+    {
+        let planted = text.replace("count = 3", &format!("count = 3, mutant = '{name}'"));
+        let trial = run_text(&planted, 1, "history").expect("a valid scenario");
+        assert!(trial.failure("history").is_some_and(|it| it.text.contains(finding)), "{name}");
+    }
+    assert_eq!(run_text(text, 1, "history").expect("a valid scenario").failures, []);
+}

@@ -68,6 +68,21 @@ pub enum StateFact {
     Suspects(Vec<NodeIndex>),
     /// The answer to a request that began then.
     Verified { began: Nanos, servers: Vec<Verified> },
+    /// Only in scenarios whose servers keep a history.
+    History(HistoryFact),
+}
+
+/// What happens to the history on a server's disk, and what its reader finds there.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum HistoryFact {
+    /// The server begins to store a snapshot from the leader.
+    Installs,
+    /// The reader offers the state with this hash as committed at this log index.
+    Offers { index: u64, hash: u64 },
+    /// The reader lacks the entries that lead to the snapshot at this log index.
+    Gap { until: u64 },
+    /// The reader fails with this error.
+    Unreadable(String),
 }
 
 /// A step in a client's choice of its cluster. Clusters are named by their ids.

@@ -1,10 +1,11 @@
-//! `servers.allow` and `servers.autopilot`.
+//! `servers.allow`, `servers.history` and `servers.autopilot`.
 
 use std::time::Duration;
 
 use uwasa_server_types::AutopilotConfig;
 
 use super::read::SERVERS_MAX;
+use crate::Nanos;
 use crate::field::Field;
 use crate::problem::Problems;
 
@@ -21,6 +22,16 @@ pub(super) fn allowed(field: &Field<'_>, problems: &mut Problems<'_>) -> Vec<Dam
     let words = [("data_loss", Damage::DataLoss), ("split_brain", Damage::SplitBrain)];
     let list = field.list("a list such as [\"data_loss\"]", problems).unwrap_or_default();
     list.iter().filter_map(|it| it.word(&words, problems)).collect()
+}
+
+/// The retention, and the most bytes.
+pub(super) fn history(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<(Nanos, u64)> {
+    let mut table = field.table("a table such as { retention = \"30s\" }", problems)?;
+    let time = table.required("retention", "retention = \"30s\"", problems);
+    let time = time.and_then(|it| it.positive(problems));
+    let bytes = table.field("max_size").and_then(|it| it.size(problems));
+    table.finish(&[], problems);
+    Some((time?, bytes.unwrap_or(1 << 30)))
 }
 
 pub(super) fn autopilot(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<AutopilotConfig> {

@@ -138,6 +138,7 @@ fn plain(count: u32) -> Servers {
         views: super::ViewPlan::default(),
         guards: super::Guards::default(),
         sweep_every: None,
+        history: None,
         logins: Vec::new(),
         traffic_bounds: Vec::new(),
         api: Vec::new(),
@@ -196,6 +197,7 @@ fn servers(field: &Field<'_>, names: &Names, problems: &mut Problems<'_>) -> Opt
             it.snapshot_every = field.integer(10, 1_000_000, problems).unwrap_or(SNAPSHOT_EVERY);
         }
         it.sweep_every = table.field("sweep_every").and_then(|it| it.positive(problems));
+        it.history = table.field("history").and_then(|it| super::policy::history(&it, problems));
         if let Some(field) = table.field("allow") {
             it.allowed = super::policy::allowed(&field, problems);
         }

@@ -11,6 +11,7 @@ mod check_status;
 mod divergence;
 mod durability;
 mod fails_fast;
+mod history;
 mod indexes;
 mod leadership;
 mod linearizable;
@@ -61,6 +62,7 @@ pub(super) fn of_cluster(name: &str) -> Box<dyn ClusterChecker> {
         "certificates" => Box::<certificates::Checker>::default(),
         "divergence" => Box::<divergence::Checker>::default(),
         "readiness" => Box::<readiness::Checker>::default(),
+        "history" => Box::<history::Checker>::default(),
         "revocation" => Box::new(rights::Checker::of_revocation()),
         "rights" => Box::<rights::Checker>::default(),
         _ => unreachable!("the invariant {name} has no checker"),

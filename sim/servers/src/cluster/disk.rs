@@ -2,11 +2,13 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use uwasa_catalog::agent::Input;
 use uwasa_catalog::raft::LogId;
 use uwasa_catalog::storage::{Compaction, Files, Job, Lane, MemoryFiles};
 use uwasa_core::rng::Rng;
+use uwasa_sim_engine::fact::guard::HistoryFact;
 use uwasa_sim_engine::fact::{DiskDamage, HostState, ServerFact};
 use uwasa_sim_engine::world::application::Effect;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Trigger, draw_latency};
@@ -107,6 +109,7 @@ impl Cluster {
         context.digest.add_server(self.facts.now, host, u64::MAX, job.records());
         if job.installs_snapshot() {
             self.trigger(host, Trigger::SnapshotInstall);
+            self.report_history(host, HistoryFact::Installs);
         } else if job.takes_snapshot() {
             self.trigger(host, Trigger::Snapshot);
         }
@@ -167,6 +170,7 @@ impl Cluster {
         if !jobs.is_empty() {
             self.begin_job(host, lane);
         }
+        self.set_disk_time(host);
         let (done, disk) = (job.run(), &self.hosts[host as usize].disk);
         if lane == 0 && done.error().is_none() {
             let LogId { index, term } = disk.writing;
@@ -174,6 +178,13 @@ impl Cluster {
             self.facts.emit(host, unsynced.unwrap_or(ServerFact::Synced { index, term }));
         }
         self.give(host, Task::Input(Input::Disk(done)));
+    }
+
+    /// The history is pruned by the ages of its files.
+    fn set_disk_time(&self, host: NodeIndex) {
+        if self.plan.history.is_some() {
+            self.hosts[host as usize].disk.files.set_time(Duration::from_nanos(self.facts.now));
+        }
     }
 
     pub(super) fn slow_disk(&mut self, host: NodeIndex, by: Nanos, begins: bool) {
@@ -215,6 +226,7 @@ impl Cluster {
 
     /// Does the damage that waits for the next start.
     pub(super) fn prepare_disk(&mut self, host: NodeIndex) {
+        self.set_disk_time(host);
         let it = &mut self.hosts[host as usize];
         for damage in std::mem::take(&mut it.disk.damage) {
             let is_done = match damage {

@@ -99,6 +99,7 @@ impl Cluster {
             return self.hosts[host as usize].life = life;
         }
         self.prepare_disk(host);
+        self.read_history(host);
         let mut rng = Rng::from_seed_stream(self.key, SEED_STREAMS + u64::from(host));
         let mut seeds = [[0; 32]; 2];
         (0..life).for_each(|_| seeds.iter_mut().for_each(|seed| rng.fill(seed)));
@@ -166,6 +167,9 @@ impl Cluster {
             (server.autopilot, server.has_seeds) = (plan.autopilot, it.has_seeds);
             (server.mutant, server.sweep_interval) = (settings.mutant, plan.sweep_every);
             server.compaction = super::disk::compaction(plan.snapshot_every);
+            server.history = super::history::retention(plan);
+            // Only the history reads the wall time of entries.
+            server.epoch = server.history.map(|_| it.wall_clock.at(0));
             settings.server = Some(server);
         }
         #[cfg(test)]

@@ -53,12 +53,16 @@ impl Reported {
 }
 
 /// The key of `diverge` is left out, so that all other rows of a diverged server are still compared.
-fn state_hash(store: &Store) -> ServerFact {
+pub(super) fn digest(store: &Store) -> u64 {
     let mut store = Cow::Borrowed(store);
     if store.has_stray_key() {
         store.to_mut().set_stray_key(false);
     }
-    ServerFact::StateHash { index: store.index(), hash: store.digest() }
+    store.digest()
+}
+
+fn state_hash(store: &Store) -> ServerFact {
+    ServerFact::StateHash { index: store.index(), hash: digest(store) }
 }
 
 /// Whether a recovered state has an older version of a key than the last committed one, which no restore explains.
@@ -274,6 +278,7 @@ impl Cluster {
             });
             self.facts.emit(host, ServerFact::Final { local, catalog });
         }
+        (0..self.plan.hosts()).for_each(|host| self.read_history(host));
     }
 }
 

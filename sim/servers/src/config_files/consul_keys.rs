@@ -26,7 +26,7 @@ pub(super) enum Meaning {
 use Meaning::{Cluster, Gossip, Join, Nothing};
 
 /// The first match counts. A final `*` matches any rest.
-const MEANINGS: [(Meaning, &[&str]); 21] = [
+const MEANINGS: [(Meaning, &[&str]); 22] = [
     (
         Nothing("the scenario's token clients switch ACLs on"),
         &["acl*", "enable_acl_replication", "primary_datacenter"],
@@ -95,6 +95,7 @@ const MEANINGS: [(Meaning, &[&str]); 21] = [
         Nothing("connections have no TLS"),
         &["ca_*", "cert_file", "key_file", "tls*", "verify_*", "enable_agent_tls_for_checks"],
     ),
+    (Nothing("set servers.history in the scenario instead"), &["history.*"]),
     (Nothing("set agent.auto_encrypt in the scenario instead"), &["auto_encrypt.*"]),
     (
         Nothing("set agent.limits in the scenario instead"),

@@ -1,4 +1,4 @@
-//! Rate limits, `auto_encrypt`, agents with few rights, and frequent sweeps of the journal, in random clusters.
+//! Rate limits, `auto_encrypt`, agents with few rights, frequent sweeps of the journal and retained history, in random clusters.
 
 use toml::{Table, Value};
 use uwasa_sim_scenario::Nanos;
@@ -12,6 +12,7 @@ const LIMITS: u64 = 4_951;
 const CERTIFICATES: u64 = 4_952;
 const TOKENS: u64 = 4_953;
 const SWEEPS: u64 = 4_954;
+const HISTORY: u64 = 4_971;
 const SERVICE: &str = "guarded";
 
 fn set(top: &mut Table, owner: &str, key: &str, value: Value) {
@@ -32,6 +33,18 @@ pub(super) fn draw(
     if dice.percent(if draft.labels.contains("views with several readers") { 60 } else { 15 }) {
         draft.labels.insert("servers that sweep their journal often");
         set(top, "servers", "sweep_every", span(dice.time(SECOND / 2, 5 * SECOND)));
+    }
+    let mut dice = draws.of(HISTORY);
+    if dice.percent(25) {
+        draft.labels.insert("servers that keep a history");
+        let retention = span(dice.pick(&[10, 60, 3_600]) * SECOND);
+        let size = whole(dice.pick(&[30_000, 300_000, 30_000_000]));
+        set(
+            top,
+            "servers",
+            "history",
+            table([("retention", retention), ("max_size", size)]).into(),
+        );
     }
     let mut dice = draws.of(LIMITS);
     if dice.percent(8) {
