@@ -7,6 +7,7 @@
 )]
 
 mod compat;
+mod history;
 mod log_format;
 mod old_wal;
 mod properties;

@@ -9,8 +9,6 @@ mod listing;
 mod plan;
 mod reader;
 mod retention;
-#[cfg(test)]
-mod tests;
 
 pub use keys::{Change, Earlier, Effect, Item, Point, Rows, Token, changes, keys_before, rows_of};
 pub(super) use listing::FOLDER;

@@ -27,6 +27,7 @@ mod rpc_port;
 mod sessions;
 mod silence;
 mod tls;
+mod undo;
 mod upgrade;
 
 use std::process::Command;

@@ -24,7 +24,7 @@ pub(super) fn run(agent: &Agent, line: &str) -> (bool, String) {
 }
 
 /// What a command writes to a terminal.
-fn on_terminal(agent: &Agent, line: &str) -> String {
+pub(super) fn on_terminal(agent: &Agent, line: &str) -> String {
     let pty = nix::pty::openpty(None, None).unwrap();
     let stderr = pty.slave.try_clone().unwrap();
     let mut child = command(agent, line).stdout(pty.slave).stderr(stderr).spawn().unwrap();

@@ -27,6 +27,7 @@ mod scripts;
 mod service;
 mod sessions;
 mod tls;
+mod undo;
 mod why;
 
 use serde_json::{Value, json};
