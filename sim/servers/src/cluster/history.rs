@@ -26,7 +26,8 @@ impl Cluster {
 
     pub(super) fn read_history(&mut self, host: NodeIndex) {
         let it = &self.hosts[host as usize];
-        if self.plan.history.is_none() || !it.is_server {
+        // A stray belongs to another cluster, whose states nobody reports.
+        if self.plan.history.is_none() || !it.is_server || self.facts.strays.contains(&host) {
             return;
         }
         let mut facts = Vec::new();
