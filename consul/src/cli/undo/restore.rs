@@ -70,7 +70,7 @@ fn list(call: &Call, prefix: &str) -> Result<(Vec<Listed>, u64), CliError> {
         is_locked: !pair.session.is_empty(),
         modify_index: pair.modify_index,
     };
-    // Without an index, every key of the plan is checked by itself.
+    // Without an index, the keys of the plan are checked.
     Ok((pairs.into_iter().map(listed).collect(), response.index.unwrap_or(u64::MAX)))
 }
 
@@ -109,22 +109,46 @@ fn preview(plan: &Plan, fixed_point: Option<u64>, index: u64) {
     say(&format!("Nothing was written. To write, repeat with {before}-apply={index}."));
 }
 
-/// Refuses a plan that the preview may not have shown. An absent key has no index in the listing, so it is read by itself:
-/// somebody may have deleted it on purpose since.
+/// Refuses a plan that the preview may not have shown. That includes a key which somebody has deleted on purpose since.
 fn check_unchanged(call: &Call, plan: &Plan, previewed: u64) -> Result<(), CliError> {
-    for step in plan.0.iter().filter(|step| !is_skipped(step)) {
-        let key = String::from_utf8_lossy(&step.key);
-        // Only a transaction can write a name that no URL carries, and the index of its deletion cannot be read.
-        let index = if step.action == Action::Create && key_problem(&key).is_none() {
-            get(call, &key, &[]).context(QUERYING)?.index.unwrap_or(u64::MAX)
-        } else {
-            step.index
-        };
-        if index > previewed {
-            return Err(UndoError::Outdated { key: printable(&step.key), index: previewed }.into());
-        }
+    let outdated = |key| UndoError::Outdated { key: printable(key), index: previewed }.into();
+    if let Some(step) = plan.0.iter().find(|step| !is_skipped(step) && step.index > previewed) {
+        return Err(outdated(&step.key));
     }
-    Ok(())
+    let created = plan.0.iter().filter(|step| step.action == Action::Create);
+    // Only a transaction can write a name that no URL carries, and the index of its deletion cannot be read.
+    let absent = created.filter_map(|step| str::from_utf8(&step.key).ok());
+    let absent = Vec::from_iter(absent.filter(|key| key_problem(key).is_none()));
+    let deleted = deleted_after(call, &absent, previewed).context(QUERYING)?;
+    deleted.map_or(Ok(()), |key| Err(outdated(key.as_bytes())))
+}
+
+/// The first of these sorted, absent keys that was deleted after an index. A listing has no index for an absent key, but a
+/// read has. The index of a common prefix clears many keys at once, so the search halves the list.
+fn deleted_after<'a>(
+    call: &Call,
+    keys: &[&'a str],
+    index: u64,
+) -> Result<Option<&'a str>, ApiError> {
+    let is_older =
+        |name, params| get(call, name, params).map(|it| it.index.is_some_and(|it| it <= index));
+    let (first, last) = match keys {
+        [] => return Ok(None),
+        [key] => return Ok((!is_older(key, &[])?).then_some(key)),
+        [first, .., last] => (first, last),
+    };
+    let common: String = first
+        .chars()
+        .zip(last.chars())
+        .take_while(|(one, other)| one == other)
+        .map(|it| it.0)
+        .collect();
+    if key_problem(&common).is_none() && is_older(&common, &[("keys", ""), ("separator", "/")])? {
+        return Ok(None);
+    }
+    let (lower, upper) = keys.split_at(keys.len() / 2);
+    deleted_after(call, lower, index)?
+        .map_or_else(|| deleted_after(call, upper, index), |key| Ok(Some(key)))
 }
 
 fn write_all(call: &Call, plan: &Plan) -> Result<(), UndoError> {

@@ -123,6 +123,21 @@ fn a_write_after_the_preview_stops_the_restore_and_locks_survive_it() {
 }
 
 #[test]
+fn one_key_that_is_deleted_again_among_many_to_create_stops_the_restore() {
+    let agent = server();
+    (0..30).for_each(|key| agent.write(&format!("/v1/kv/app/{}/{key}", key % 3), "old"));
+    run(&agent, "snapshot save old.snap");
+    delete(&agent, "/v1/kv/app/?recurse");
+    let (_, apply) = preview(&agent, "-from=old.snap -missing", "app/");
+    agent.write("/v1/kv/app/1/22", "new");
+    delete(&agent, "/v1/kv/app/1/22");
+    assert!(refusal(&agent, &apply).contains("app/1/22 was written or deleted after"));
+    let (_, apply) = preview(&agent, "-from=old.snap -missing", "app/");
+    agent.write("/v1/kv/app/1/22x", "a write outside the plan");
+    assert!(run(&agent, &apply).contains("30 created"));
+}
+
+#[test]
 fn a_token_that_sees_only_part_of_the_tree_restores_nothing_and_descriptions_stay_text() {
     let acl = json!({"enabled": true, "default_policy": "deny", "tokens": {"initial_management": "root"}});
     let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1, "acl": acl}), false);
