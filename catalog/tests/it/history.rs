@@ -35,7 +35,8 @@ impl Single {
         (settings.compaction.snapshot_writes, settings.compaction.segment_bytes) = (10, 800);
         (settings.history, settings.epoch) = (history, Some(Duration::from_nanos(EPOCH)));
         files.set_time(Duration::ZERO);
-        let server = Server::open(settings, Some(files.shared()), [1; 32], Instant::ZERO).unwrap();
+        let server = Server::open(settings, Some(files.shared()), [1; 32], Instant::ZERO)
+            .expect("a sound disk");
         Self { files, server, now: Instant::ZERO, history_seconds: 0 }
     }
 
@@ -51,7 +52,7 @@ impl Single {
                 if let Output::Disk(job) = output {
                     inputs.push(Input::Disk(job.run()));
                 } else if let Output::Answer(_, result) = output {
-                    result.unwrap();
+                    result.expect("the request succeeds");
                 } else if let Output::Update(view, _) = output {
                     self.history_seconds = view.history_seconds;
                 }
@@ -93,16 +94,16 @@ impl Single {
     }
 
     fn store(&self) -> &Store {
-        self.server.replica().unwrap().store()
+        self.server.replica().expect("a cluster").store()
     }
 
     fn retained(&self) -> Vec<String> {
-        let names = self.files.list("server/history").unwrap();
+        let names = self.files.list("server/history").expect("a listing");
         names.iter().map(|name| format!("server/history/{name}")).collect()
     }
 
     fn retained_bytes(&self) -> usize {
-        self.retained().iter().map(|name| self.files.read(name).unwrap().len()).sum()
+        self.retained().iter().map(|name| self.files.read(name).expect("a file").len()).sum()
     }
 
     fn before(&self, prefix: &str, point: Point) -> Result<Rows, HistoryError> {
