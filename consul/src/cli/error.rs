@@ -81,6 +81,8 @@ pub(super) enum CliError {
     #[error(transparent)]
     Snapshot(#[from] SnapshotError),
     #[error(transparent)]
+    SnapshotAgent(#[from] super::snapshot_agent::SnapshotAgentError),
+    #[error(transparent)]
     Certificate(#[from] CertificateError),
 }
 
