@@ -83,6 +83,8 @@ impl ClusterChecker for Checker {
                 DiskDamage::BitFlipped | DiskDamage::Zeroed | DiskDamage::Truncated,
             ) => {
                 self.damaged.insert(node);
+                // The leader does not send lost entries again if the server's own snapshot covers them.
+                self.interrupted.insert(node);
             }
             ServerFact::State(
                 StateFact::HasStrayKey(true) | StateFact::History(HistoryFact::Installs),
