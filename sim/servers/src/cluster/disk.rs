@@ -11,7 +11,7 @@ use uwasa_core::rng::Rng;
 use uwasa_sim_engine::fact::guard::HistoryFact;
 use uwasa_sim_engine::fact::{DiskDamage, HostState, ServerFact};
 use uwasa_sim_engine::world::application::Effect;
-use uwasa_sim_scenario::{Nanos, NodeIndex, Trigger, draw_latency};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Servers, Trigger, draw_latency};
 
 use super::host::Task;
 use super::{Cluster, Context, Event, SECOND};
@@ -64,6 +64,13 @@ impl Disk {
         self.files.shared()
     }
 
+    /// The history is pruned by the ages of its files.
+    fn set_time(&self, plan: &Servers, now: Nanos) {
+        if plan.history.is_some() {
+            self.files.set_time(Duration::from_nanos(now));
+        }
+    }
+
     pub(super) fn works(&self) -> bool {
         self.hangs.is_empty() && self.fills == 0
     }
@@ -109,7 +116,7 @@ impl Cluster {
         context.digest.add_server(self.facts.now, host, u64::MAX, job.records());
         if job.installs_snapshot() {
             self.trigger(host, Trigger::SnapshotInstall);
-            self.report_history(host, HistoryFact::Installs);
+            super::history::report(host, HistoryFact::Installs, &self.plan, &mut self.facts);
         } else if job.takes_snapshot() {
             self.trigger(host, Trigger::Snapshot);
         }
@@ -170,7 +177,7 @@ impl Cluster {
         if !jobs.is_empty() {
             self.begin_job(host, lane);
         }
-        self.set_disk_time(host);
+        self.hosts[host as usize].disk.set_time(&self.plan, self.facts.now);
         let (done, disk) = (job.run(), &self.hosts[host as usize].disk);
         if lane == 0 && done.error().is_none() {
             let LogId { index, term } = disk.writing;
@@ -178,13 +185,6 @@ impl Cluster {
             self.facts.emit(host, unsynced.unwrap_or(ServerFact::Synced { index, term }));
         }
         self.give(host, Task::Input(Input::Disk(done)));
-    }
-
-    /// The history is pruned by the ages of its files.
-    fn set_disk_time(&self, host: NodeIndex) {
-        if self.plan.history.is_some() {
-            self.hosts[host as usize].disk.files.set_time(Duration::from_nanos(self.facts.now));
-        }
     }
 
     pub(super) fn slow_disk(&mut self, host: NodeIndex, by: Nanos, begins: bool) {
@@ -226,7 +226,7 @@ impl Cluster {
 
     /// Does the damage that waits for the next start.
     pub(super) fn prepare_disk(&mut self, host: NodeIndex) {
-        self.set_disk_time(host);
+        self.hosts[host as usize].disk.set_time(&self.plan, self.facts.now);
         let it = &mut self.hosts[host as usize];
         for damage in std::mem::take(&mut it.disk.damage) {
             let is_done = match damage {

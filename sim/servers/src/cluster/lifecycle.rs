@@ -99,7 +99,8 @@ impl Cluster {
             return self.hosts[host as usize].life = life;
         }
         self.prepare_disk(host);
-        self.read_history(host);
+        let it = &self.hosts[host as usize];
+        super::history::inspect(host, it, &self.plan, &self.ledger, &mut self.facts);
         let mut rng = Rng::from_seed_stream(self.key, SEED_STREAMS + u64::from(host));
         let mut seeds = [[0; 32]; 2];
         (0..life).for_each(|_| seeds.iter_mut().for_each(|seed| rng.fill(seed)));

@@ -278,7 +278,9 @@ impl Cluster {
             });
             self.facts.emit(host, ServerFact::Final { local, catalog });
         }
-        (0..self.plan.hosts()).for_each(|host| self.read_history(host));
+        for (host, it) in (0..).zip(&self.hosts) {
+            super::history::inspect(host, it, &self.plan, &self.ledger, &mut self.facts);
+        }
     }
 }
 
