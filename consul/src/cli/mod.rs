@@ -32,6 +32,7 @@ mod table;
 mod text;
 mod tls;
 mod top;
+mod undo;
 mod watch;
 mod why;
 

@@ -28,6 +28,7 @@ mod service;
 mod sessions;
 mod snapshot_agent;
 mod tls;
+mod undo;
 mod why;
 
 use serde_json::{Value, json};

@@ -2,14 +2,16 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use uwasa_catalog::agent::Input;
 use uwasa_catalog::raft::LogId;
 use uwasa_catalog::storage::{Compaction, Files, Job, Lane, MemoryFiles};
 use uwasa_core::rng::Rng;
+use uwasa_sim_engine::fact::guard::HistoryFact;
 use uwasa_sim_engine::fact::{DiskDamage, HostState, ServerFact};
 use uwasa_sim_engine::world::application::Effect;
-use uwasa_sim_scenario::{Nanos, NodeIndex, Trigger, draw_latency};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Servers, Trigger, draw_latency};
 
 use super::host::Task;
 use super::{Cluster, Context, Event, SECOND};
@@ -62,6 +64,13 @@ impl Disk {
         self.files.shared()
     }
 
+    /// The history is pruned by the ages of its files.
+    fn set_time(&self, plan: &Servers, now: Nanos) {
+        if plan.history.is_some() {
+            self.files.set_time(Duration::from_nanos(now));
+        }
+    }
+
     pub(super) fn works(&self) -> bool {
         self.hangs.is_empty() && self.fills == 0
     }
@@ -107,6 +116,7 @@ impl Cluster {
         context.digest.add_server(self.facts.now, host, u64::MAX, job.records());
         if job.installs_snapshot() {
             self.trigger(host, Trigger::SnapshotInstall);
+            super::history::report(host, HistoryFact::Installs, &self.plan, &mut self.facts);
         } else if job.takes_snapshot() {
             self.trigger(host, Trigger::Snapshot);
         }
@@ -167,6 +177,7 @@ impl Cluster {
         if !jobs.is_empty() {
             self.begin_job(host, lane);
         }
+        self.hosts[host as usize].disk.set_time(&self.plan, self.facts.now);
         let (done, disk) = (job.run(), &self.hosts[host as usize].disk);
         if lane == 0 && done.error().is_none() {
             let LogId { index, term } = disk.writing;
@@ -215,6 +226,7 @@ impl Cluster {
 
     /// Does the damage that waits for the next start.
     pub(super) fn prepare_disk(&mut self, host: NodeIndex) {
+        self.hosts[host as usize].disk.set_time(&self.plan, self.facts.now);
         let it = &mut self.hosts[host as usize];
         for damage in std::mem::take(&mut it.disk.damage) {
             let is_done = match damage {
