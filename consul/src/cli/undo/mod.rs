@@ -56,6 +56,10 @@ pub(super) enum UndoError {
     )]
     Filtered,
     #[error(
+        "ACLs are enabled, and without a token the agent does not say whether they hide keys: set -token or CONSUL_HTTP_TOKEN, which sudo drops. Nothing was written."
+    )]
+    Anonymous,
+    #[error(
         "{key} was written or deleted after index {index}. Nothing was written. For a new preview, leave out -apply."
     )]
     Outdated { key: String, index: u64 },

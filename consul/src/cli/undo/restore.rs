@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde_json::Value;
 use uwasa_agent::go::base64;
+use uwasa_catalog::acl::ANONYMOUS_SECRET;
 use uwasa_catalog::storage::history::{Action, Batch, Listed, Plan, Skip, Step};
 
 use super::source::{Source, age};
@@ -11,7 +12,7 @@ use crate::cli::api::{ApiError, Params, parse, path, successful};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::error::{CliError, Context as _, QUERYING};
 use crate::cli::import::key_problem;
-use crate::cli::say;
+use crate::cli::{say, warn};
 use crate::fetched::Fetched;
 use crate::watch::Pair;
 
@@ -26,11 +27,13 @@ pub(in crate::cli) fn restore(call: &Call) -> CommandResult {
         return Err(UndoError::MovingPoint(call.text("before").to_owned()).into());
     }
     let source = Source::read(call, prefix)?;
+    check_not_anonymous(call)?;
     let (present, index) = list(call, prefix)?;
     let plan =
         Plan::new(&source.rows, &present, call.is("missing"), |key| key_problem(key).is_none());
     let Some(previewed) = previewed else {
         preview(&plan, source.fixed_point, index);
+        warn_of_wide_prefix(&plan, prefix);
         return Ok(0);
     };
     if index > previewed {
@@ -49,6 +52,22 @@ fn get(call: &Call, key: &str, params: Params<'_>) -> Result<Fetched, ApiError> 
     let response =
         call.api.runtime.block_on(call.api.send("GET", &path(KEYS, key), params, Bytes::new()))?;
     if response.status == 404 { Ok(response) } else { successful(response) }
+}
+
+/// Refuses an anonymous caller, who is not told that ACLs have filtered a listing. That preview would show hidden keys as
+/// missing, and its `-apply`, repeated with a token, would change and delete keys that it never listed.
+fn check_not_anonymous(call: &Call) -> Result<(), CliError> {
+    if !["", ANONYMOUS_SECRET].contains(&call.api.token()) {
+        return Ok(());
+    }
+    // ACLs may be disabled, or the agent may have a default token.
+    let sent = call.api.send("GET", "/v1/acl/token/self", &[], Bytes::new());
+    let response = call.api.runtime.block_on(sent).context(QUERYING)?;
+    match response.status {
+        401 => Ok(()),
+        403 => Err(UndoError::Anonymous.into()),
+        _ => successful(response).map(drop).context(QUERYING),
+    }
 }
 
 /// The present keys under the prefix, and the index of the last write or delete there.
@@ -107,6 +126,23 @@ fn preview(plan: &Plan, fixed_point: Option<u64>, index: u64) {
     say(&format!("{create} to create, {change} to change, {delete} to delete, in {requests}."));
     let before = fixed_point.map(|it| format!("-before={it} ")).unwrap_or_default();
     say(&format!("Nothing was written. To write, repeat with {before}-apply={index}."));
+}
+
+/// Points out writes outside the folder that the operator probably means, which are easy to miss in a long preview.
+fn warn_of_wide_prefix(plan: &Plan, prefix: &str) {
+    let is_outside = |step: &&Step| {
+        let rest = step.key.strip_prefix(prefix.as_bytes()).unwrap_or_default();
+        !is_skipped(step) && rest.first().is_some_and(|next| *next != b'/')
+    };
+    let Some(step) = plan.0.iter().find(is_outside) else { return };
+    if prefix.is_empty() {
+        warn("The prefix is empty, so this covers every key in the datacenter.");
+    } else if !prefix.ends_with('/') {
+        let (prefix, key) = (printable(prefix.as_bytes()), printable(&step.key));
+        warn(&format!(
+            "The prefix {prefix} also covers keys such as {key}. To restore only the folder, name {prefix}/ instead."
+        ));
+    }
 }
 
 /// Refuses a plan that the preview may not have shown. That includes a key which somebody has deleted on purpose since.

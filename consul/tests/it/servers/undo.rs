@@ -8,7 +8,7 @@ use uwasa_testkit::wait::wait_for;
 use super::keys::write_with_retry;
 use super::run;
 use super::upgrade::{PREVIOUS, make_leader, old_cluster, restart};
-use crate::support::agent::{Agent, program};
+use crate::support::agent::{Agent, copy_fixture, program};
 use crate::support::cluster::Cluster;
 
 /// The changes under a prefix that a server knows to be committed.
@@ -99,4 +99,23 @@ fn servers_of_the_previous_release_skip_the_times_and_have_the_same_state() {
             dated.eq([false, true]).then_some(())
         });
     }
+}
+
+#[test]
+fn the_history_is_set_aside_with_the_log_that_it_belongs_to() {
+    let mut cluster = Cluster::prepared(3, 0);
+    let agent = &mut cluster.agents[2];
+    agent.config["acl"] = json!({"enabled": true});
+    agent.config["history"] = json!({"retention": "1h"});
+    let data = agent.dir.path().join("data");
+    copy_fixture("release-b87b5c2/srv-3", &data);
+    copy_fixture("history/dc1/server/history", &data.join("server/history"));
+    let export = |agent: &Agent, from| run(agent, &["kv", "export", from, "-before=10", "app/"]);
+    let before = export(agent, "-from=data");
+    assert!(before.contains("app/a"), "{before}");
+    copy_fixture("conflict", &data);
+    agent.start();
+    wait_for("the report", || agent.log().contains("Its log is set aside").then_some(()));
+    assert_eq!(fs::read_dir(data.join("server/history")).unwrap().count(), 0);
+    assert_eq!(export(agent, "-from=data/conflict-1"), before);
 }

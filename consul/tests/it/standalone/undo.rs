@@ -3,6 +3,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
 
 use super::cli::on_terminal;
 use super::{command, dev, put, server};
@@ -217,4 +218,58 @@ fn bad_sources_and_points_are_errors_that_name_them() {
         let said = refusal(&agent, line);
         assert!(said.starts_with("Error! ") && said.contains(expected), "{line}: {said}");
     }
+}
+
+#[test]
+fn an_anonymous_caller_gets_no_preview_because_its_listing_is_filtered_silently() {
+    let acl = json!({"enabled": true, "default_policy": "deny", "tokens": {"initial_management": "root"}});
+    let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1, "acl": acl}), false);
+    agent.token = "root";
+    agent.start().ready();
+    agent.write("/v1/kv/app/old", "old");
+    run(&agent, "snapshot save old.snap");
+    agent.write("/v1/kv/app/later", "work");
+    for token in ["", "anonymous"] {
+        agent.token = token;
+        let said = refusal(&agent, "kv restore -from=old.snap app/");
+        assert!(said.contains("without a token") && !said.contains("-apply"), "{said}");
+    }
+    agent.token = "root";
+    put(&agent, "/v1/agent/token/default", &json!({"Token": "root"}));
+    agent.token = "";
+    assert!(preview(&agent, "-from=old.snap", "app/").0.starts_with("delete  app/later\n"));
+}
+
+#[test]
+fn a_prefix_without_its_slash_is_pointed_out_if_it_covers_other_keys() {
+    let agent = dev(&json!({}));
+    run(&agent, "snapshot save old.snap");
+    ["app", "app/a"].iter().for_each(|key| agent.write(&format!("/v1/kv/{key}"), "new"));
+    let shown = |prefix| preview(&agent, "-from=old.snap", prefix).0;
+    assert!(!shown("app").contains("covers"));
+    agent.write("/v1/kv/apple/a", "new");
+    assert!(shown("app").contains("also covers keys such as apple/a"));
+    assert!(!shown("app/").contains("covers"));
+    assert!(shown("").contains("covers every key") && shown("/").contains("covers every key"));
+}
+
+#[test]
+fn a_copy_whose_watermark_is_newer_than_its_wal_is_read_without_that_file() {
+    let agent = server();
+    agent.write("/v1/kv/app/a", "1");
+    let [live, copy] = ["data/server", "copy/server"].map(|it| agent.dir.path().join(it));
+    fs::create_dir_all(&copy).unwrap();
+    for file in fs::read_dir(&live).unwrap().map(Result::unwrap) {
+        fs::copy(file.path(), copy.join(file.file_name())).unwrap();
+    }
+    let mut values = 0..u32::MAX;
+    wait_for("the copy looks cut", || {
+        agent.write("/v1/kv/other", &values.next().unwrap().to_string());
+        fs::copy(live.join("synced"), copy.join("synced")).unwrap();
+        let (code, said) = command(&agent, &["kv", "export", "-from=copy", "app/"]);
+        (code == Some(1) && said.contains("delete server/synced in the copy")).then_some(())
+    });
+    fs::remove_file(copy.join("synced")).unwrap();
+    // A warning about uncommitted entries may follow.
+    assert!(run(&agent, "kv export -from=copy app/").starts_with(&run(&agent, "kv export app/")));
 }
