@@ -2,6 +2,7 @@
 //!
 //! Callers that wait for room are admitted in the order of their arrival, so small messages cannot keep a large one waiting.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
@@ -59,6 +60,10 @@ struct Account {
     total: usize,
     /// The claims that wait, by their tickets. A claim is removed when it is admitted.
     line: BTreeMap<u64, (Claim, Option<Waker>)>,
+    /// The same tickets, by member and by whether the message is short.
+    lanes: BTreeMap<(Arc<str>, bool), BTreeSet<u64>>,
+    /// The first ticket of each lane. Only those can be admitted, so a long line costs no more to look at than a short one.
+    heads: BTreeSet<u64>,
     tickets: u64,
 }
 
@@ -96,21 +101,46 @@ impl Account {
         }
     }
 
+    fn join_line(&mut self, claim: Claim) -> u64 {
+        self.tickets += 1;
+        let lane = self.lanes.entry((Arc::clone(&claim.to), claim.is_short)).or_default();
+        if lane.is_empty() {
+            self.heads.insert(self.tickets);
+        }
+        lane.insert(self.tickets);
+        self.line.insert(self.tickets, (claim, None));
+        self.tickets
+    }
+
+    fn leave_line(&mut self, ticket: u64) -> Option<(Claim, Option<Waker>)> {
+        let (claim, waker) = self.line.remove(&ticket)?;
+        self.heads.remove(&ticket);
+        if let Entry::Occupied(mut lane) = self.lanes.entry((Arc::clone(&claim.to), claim.is_short))
+        {
+            lane.get_mut().remove(&ticket);
+            self.heads.extend(lane.get().first());
+            if lane.get().is_empty() {
+                lane.remove();
+            }
+        }
+        Some((claim, waker))
+    }
+
     /// Admits the waiting claims that fit, in order. Returns their wakers, and what the others wait for.
     fn admit(&mut self) -> (Vec<Waker>, Ahead) {
         let (mut wakers, mut ahead) = (Vec::new(), Ahead::default());
-        let mut line = std::mem::take(&mut self.line);
-        line.retain(|_, (claim, waker)| {
-            let Err(full) = self.check(claim, &ahead) else {
-                self.add(claim);
-                wakers.extend(waker.take());
-                return false;
-            };
-            ahead.members.insert(Arc::clone(&claim.to));
-            ahead.total |= matches!(full, Full::Total);
-            true
-        });
-        self.line = line;
+        let mut next = 0;
+        while let Some(&ticket) = self.heads.range(next..).next() {
+            next = ticket + 1;
+            let (claim, _) = &self.line[&ticket];
+            if let Err(full) = self.check(claim, &ahead) {
+                ahead.members.insert(Arc::clone(&claim.to));
+                ahead.total |= matches!(full, Full::Total);
+            } else if let Some((claim, waker)) = self.leave_line(ticket) {
+                self.add(&claim);
+                wakers.extend(waker);
+            }
+        }
         (wakers, ahead)
     }
 }
@@ -154,12 +184,7 @@ impl Budget {
                 account.add(&claim);
                 Ok(None)
             }
-            Err(_) if may_wait => {
-                let ticket = account.tickets;
-                account.tickets += 1;
-                account.line.insert(ticket, (claim.clone(), None));
-                Ok(Some(ticket))
-            }
+            Err(_) if may_wait => Ok(Some(account.join_line(claim.clone()))),
             Err(full) => Err(full),
         };
         drop(account);
@@ -219,7 +244,7 @@ impl AsRef<[u8]> for Charged {
 impl Drop for Charge {
     fn drop(&mut self) {
         let mut account = self.budget.lock();
-        let waiting = self.ticket.and_then(|it| account.line.remove(&it));
+        let waiting = self.ticket.and_then(|it| account.leave_line(it));
         if waiting.is_none() {
             account.remove(&self.claim);
         }

@@ -1,6 +1,6 @@
 //! Checks the promise of docs/embedding/README.md, "When a message arrives", in every simulation of an application.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use uwasa_app::budget::BYTES_MAX;
@@ -19,7 +19,7 @@ const LOSS_PPM_MAX: u32 = 20_000;
 const BANDWIDTH_MIN: u64 = 128 << 10;
 /// The transfers of a simulated host take turns in chunks of this size, and it has at most this many.
 const CHUNK_BYTES: u32 = 16 << 10;
-const STREAMS_MAX: u32 = 256;
+const STREAMS_MAX: usize = 256;
 
 /// The messages from one host to another that must still arrive.
 #[derive(Default)]
@@ -54,6 +54,8 @@ pub(crate) struct Arrivals {
     /// When each fault of the scenario begins and ends.
     faults: Vec<(Nanos, Nanos)>,
     debts: BTreeMap<(NodeIndex, NodeIndex), Debt>,
+    /// The hosts to which each host has sent.
+    receivers: BTreeMap<NodeIndex, BTreeSet<NodeIndex>>,
     /// When the debts are checked next.
     pub(crate) due: Nanos,
     pub(crate) finding: Checked,
@@ -92,8 +94,13 @@ fn calm_from(
     begun.filter(|it| concerns(&it.1.kind, pair)).map(|it| it.0.1).max().unwrap_or(0)
 }
 
-/// Whether the sender shows the receiver as alive at its present address, and a good line connects them.
-fn is_reachable((from, to): (NodeIndex, NodeIndex), context: &Context<'_>) -> bool {
+/// Whether the sender shows the receiver as alive at its present address, and a good line connects them. The sender's line is
+/// shared by the transfers to so many `receivers`.
+fn is_reachable(
+    (from, to): (NodeIndex, NodeIndex),
+    receivers: usize,
+    context: &Context<'_>,
+) -> bool {
     let (Some(sender), Some(receiver)) =
         (&context.nodes[from as usize], &context.nodes[to as usize])
     else {
@@ -112,9 +119,8 @@ fn is_reachable((from, to): (NodeIndex, NodeIndex), context: &Context<'_>) -> bo
                 < scenario.config.tcp_timeout.as_secs_f64() * 1e9 / 20.0
     };
     // A simulated receiver gives up unless its transfer gets a turn on the sender's line within `tcp_timeout`.
-    let turn = (scenario.members_len() - 1).min(STREAMS_MAX) * CHUNK_BYTES;
-    let is_slow = (1..u64::from(turn) * SECOND
-        / duration_nanos(scenario.config.tcp_timeout).max(1))
+    let turn = receivers.min(STREAMS_MAX) as u64 * u64::from(CHUNK_BYTES);
+    let is_slow = (1..turn * SECOND / duration_nanos(scenario.config.tcp_timeout).max(1))
         .contains(&scenario.network.bandwidth);
     host.is_some_and(|it| it.node == to)
         && !is_slow
@@ -130,6 +136,7 @@ impl Arrivals {
             hosts: hosts.collect(),
             faults: fault_spans(scenario).collect(),
             debts: BTreeMap::new(),
+            receivers: BTreeMap::new(),
             due: Nanos::MAX,
             finding: Checked::default(),
         }
@@ -147,11 +154,13 @@ impl Arrivals {
         let Some(&to) = self.hosts.get(name).filter(|_| from < scenario.members_len()) else {
             return;
         };
+        let receivers = self.receivers.entry(from).or_default();
+        receivers.insert(to);
         let may_be_lost = context.fabric.topology.link(from, to).loss_ppm > 0
             && fits_datagram(&scenario.config, scenario.protocol_name(from), name, payload.len());
         if may_be_lost
             || calm_from(&self.faults, (from, to), context) >= now
-            || !is_reachable((from, to), context)
+            || !is_reachable((from, to), receivers.len(), context)
         {
             return;
         }
@@ -200,7 +209,7 @@ impl Arrivals {
                 });
             }
             let Some(at) = debt.messages.values().flatten().min().copied() else { return false };
-            if !is_reachable((from, to), context) {
+            if !is_reachable((from, to), self.receivers[&from].len(), context) {
                 return false;
             }
             let is_held = is_held(from, scenario.protocol_name(to)) || context.fabric.uplinks.backlog(from, now) > 0;

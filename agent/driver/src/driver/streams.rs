@@ -132,7 +132,7 @@ impl Streams {
                 tokio::select! {
                     biased;
                     Some(event) = self.events.recv() => return event,
-                Some(id) = self.links.rung.recv() => return StreamEvent::Ready { id },
+                    Some(id) = self.links.rung.recv() => return StreamEvent::Ready { id },
                     () = sleep_until(resume) => self.resume = None,
                 }
             }

@@ -69,3 +69,16 @@ fn the_full_queues_of_dead_members_leave_the_others_a_share() {
     assert_eq!(counts, [&[4; 4][..], &[1; 16], &[0; 10]].concat());
     assert!(budget.charge("healthy", b"ping", true).is_ok());
 }
+
+/// With a look at the whole line for each call, this would take billions of steps.
+#[test]
+fn a_long_line_of_calls_is_admitted_in_order() {
+    let budget = Budget::default();
+    let mut queued = fill(&budget, "b", 2_048, false);
+    let payload = [0; 2_048];
+    let mut calls =
+        Vec::from_iter((0..50_000).map(|_| Box::pin(budget.charge_in_turn("b", &payload, false))));
+    assert!(calls.iter_mut().all(|it| poll(it.as_mut()).is_none()));
+    queued.pop();
+    assert!(calls.iter_mut().all(|it| poll(it.as_mut()).is_some()));
+}

@@ -2,11 +2,14 @@
 
 use core::net::SocketAddr;
 
-use super::env::{Env, MESSAGE_BYTES_MAX};
+use super::env::{Env, MESSAGE_BYTES_MAX, TURN_BYTES};
 use crate::io::StreamId;
 use crate::stats::DropReason;
 use crate::time::Instant;
 use crate::wire::frames::{Frame, Framing, Grant, LONG, SHORT, cost};
+
+/// No sender needs more at a time than the message that it is completing, a turn, and the next message.
+const CLAIM_MAX: u64 = 2 * cost(MESSAGE_BYTES_MAX) + TURN_BYTES;
 
 /// The account of one lane, in sums of [`cost`] since the connection began.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,6 +69,11 @@ impl Inflow {
             || self.lanes.iter().any(|it| it.wanted > it.taken)
     }
 
+    /// Whether it has had a turn, and its sender would have to repeat little if it were closed.
+    pub(super) fn has_had_its_turn(&self) -> bool {
+        self.lanes.iter().any(|it| it.taken > 0) && self.partial.is_none() && !self.owes_receipt
+    }
+
     pub(super) fn grant(&self, is_busy: bool) -> Grant {
         let (limits, taken) = (self.lanes.map(|it| it.limit), self.lanes.map(|it| it.taken));
         Grant { limits, taken, is_busy }
@@ -100,7 +108,8 @@ impl Inflow {
             _ if self.addr.is_none() => return None,
             Frame::Want { lane, limit } => {
                 let credit = &mut self.lanes[lane];
-                (limit <= credit.limit + cost(MESSAGE_BYTES_MAX)).then_some(())?;
+                let most = (credit.limit + cost(MESSAGE_BYTES_MAX)).min(credit.taken + CLAIM_MAX);
+                (limit <= most).then_some(())?;
                 credit.wanted = credit.wanted.max(limit);
             }
             Frame::Short(payload) if is_granted(SHORT, payload.len()) => {

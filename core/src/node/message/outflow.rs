@@ -33,9 +33,10 @@ struct Progress {
 
 impl Progress {
     /// The limit to ask for now. The sender asks ahead, so that a stream of messages does not pause for each grant.
+    /// It does so only for the last part of a long message, because a grant takes room from other senders.
     fn want(&mut self, lane: &Lane) -> Option<u64> {
-        let is_short_of_grants =
-            self.taken + lane.cost() > self.limit && self.limit - self.begun < TURN_BYTES;
+        let unsent = self.limit - self.begun + self.rest as u64;
+        let is_short_of_grants = self.taken + lane.cost() > self.limit && unsent < TURN_BYTES;
         if self.wanted > self.limit || !is_short_of_grants {
             return None;
         }

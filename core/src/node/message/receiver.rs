@@ -12,12 +12,15 @@ use super::inflow::Inflow;
 use crate::io::{StreamAction, StreamId, StreamInput};
 use crate::note::Note;
 use crate::time::Instant;
+use crate::trace::MemberStatus;
 use crate::wire::frames::{LONG, SHORT, Welcome, cost};
 
 /// Each lane is granted this much that its sender has not asked for, so that a small message needs no round trip first.
 const SPARE: u64 = 32 << 10;
 /// Long messages on their way reserve at most about this much, so that they leave room for short ones.
 const LONG_RESERVED_MAX: u64 = 44 << 20;
+/// The grants of senders that have fallen silent count against that limit only beyond this much. Those senders may be dead.
+const STALLED_MAX: u64 = 10 << 20;
 /// Above this number of connections, idle ones are closed and nothing is granted in advance.
 const LASTING_MAX: usize = 256;
 /// How often the application's backlog is looked at while senders wait.
@@ -47,6 +50,8 @@ pub(super) struct Receiver {
     line: VecDeque<Waiter>,
     /// The sums over all connections, for each lane.
     reserved: [u64; 2],
+    /// The part of `reserved[LONG]` whose senders were silent when the timer last ran.
+    stalled: u64,
     own: Own,
 }
 
@@ -63,17 +68,27 @@ impl Receiver {
         env.out.message_backlog() + self.reserved[SHORT] + self.reserved[LONG] < RECEIVER_ROOM
     }
 
-    fn may_grant(&self, lane: usize, env: &Env<'_>) -> bool {
-        self.has_room(env) && (lane == SHORT || self.reserved[LONG] < LONG_RESERVED_MAX)
+    fn may_grant(&self, lane: usize, bytes: u64, env: &Env<'_>) -> bool {
+        let fits = self.reserved[LONG] < LONG_RESERVED_MAX
+            || self.reserved[LONG] + bytes <= LONG_RESERVED_MAX + self.stalled.min(STALLED_MAX);
+        self.has_room(env) && (lane == SHORT || fits)
     }
 
-    /// Half of `streams_max` is left for pings and push/pulls.
+    /// Idle connections get at most half of `streams_max`.
     fn is_crowded(&self, env: &Env<'_>) -> bool {
         self.connections.len() > LASTING_MAX.min(env.config.streams_max / 2)
     }
 
-    /// A sender has greeted this node on a new stream.
+    /// A sender has greeted this node on a new stream. A quarter of `streams_max` is always left for pings and push/pulls, so the
+    /// sender may have to take the place of another, or be told to come back.
     pub(super) fn welcome(&mut self, id: StreamId, from: &str, env: &mut Env<'_>) {
+        if self.connections.len() >= env.config.streams_max - env.config.streams_max / 4 {
+            let served = self.connections.iter().filter(|it| it.1.has_had_its_turn());
+            let Some((&other, _)) = served.min_by_key(|it| it.1.expects_more()) else {
+                return env.send_ack(id, true, None);
+            };
+            self.close(other, Some(StreamAction::Reset), env);
+        }
         let mut token = [0; 8];
         env.nonces.fill(&mut token);
         self.connections.insert(id, Inflow::new(from, token, env.now));
@@ -88,9 +103,7 @@ impl Receiver {
     /// Closes the connections that have been idle longest, while there are too many. Their senders dial again when they need to.
     fn close_surplus(&mut self, env: &mut Env<'_>) {
         while self.is_crowded(env) {
-            let is_idle = |it: &Inflow| {
-                it.lanes.iter().any(|it| it.taken > 0) && !it.expects_more() && !it.owes_receipt
-            };
+            let is_idle = |it: &Inflow| it.has_had_its_turn() && !it.expects_more();
             let idle = self.connections.iter().filter(|it| is_idle(it.1));
             let Some((&id, _)) = idle.min_by_key(|it| it.1.heard_at) else { return };
             self.close(id, Some(StreamAction::Reset), env);
@@ -160,7 +173,7 @@ impl Receiver {
             if !credit.waits()
                 && credit.limit - used < SPARE / 2
                 && !self.is_crowded(env)
-                && self.may_grant(lane, env)
+                && self.may_grant(lane, SPARE, env)
             {
                 self.raise(id, lane, used + SPARE);
                 has_granted = true;
@@ -180,10 +193,14 @@ impl Receiver {
         let mut place = 0;
         while let Some(&waiter) = self.line.get(place).filter(|_| self.has_room(env)) {
             match waiter {
-                Waiter::Lane(_, lane) if !self.may_grant(lane, env) => place += 1,
                 Waiter::Lane(id, lane) => {
+                    let credit = self.connections[&id].lanes[lane];
+                    if !self.may_grant(lane, credit.wanted - credit.limit, env) {
+                        place += 1;
+                        continue;
+                    }
                     self.line.remove(place);
-                    self.raise(id, lane, self.connections[&id].lanes[lane].wanted);
+                    self.raise(id, lane, credit.wanted);
                     self.connections.entry(id).and_modify(|it| it.heard_at = env.now);
                     self.top_up(id, env);
                     self.answer(id, env);
@@ -199,7 +216,33 @@ impl Receiver {
         }
     }
 
+    /// Senders that have died with a grant must not hold up those that wait.
+    fn pass_over_silent(&mut self, env: &mut Env<'_>) {
+        self.stalled = 0;
+        if self.line.is_empty() {
+            return;
+        }
+        let mut gone = Vec::new();
+        for (&id, inflow) in &self.connections {
+            if inflow.heard_at + env.turn_time() / 4 > env.now || !inflow.expects_more() {
+                continue;
+            }
+            let record = env.pool.find(&inflow.from).and_then(|it| env.swim.record(it));
+            // A live sender that gossip takes for dead dials again. Its attempts would run out if they were cut short at once.
+            if record.is_some_and(|it| it.status != MemberStatus::Alive)
+                && inflow.heard_at + env.turn_time() <= env.now
+                && inflow.lanes[LONG].reserved() > SPARE
+            {
+                gone.push(id);
+            } else {
+                self.stalled += inflow.lanes[LONG].reserved();
+            }
+        }
+        gone.into_iter().for_each(|id| self.close(id, Some(StreamAction::Reset), env));
+    }
+
     pub(super) fn on_timer(&mut self, env: &mut Env<'_>) {
+        self.pass_over_silent(env);
         self.offer_own(env);
         let (is_busy, mut silent) = (!self.has_room(env), Vec::new());
         for (&id, inflow) in &mut self.connections {

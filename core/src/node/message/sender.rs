@@ -24,7 +24,7 @@ use crate::io::{StreamAction, StreamFailure, StreamId, StreamInput};
 use crate::note::Note;
 use crate::time::Instant;
 use connection::{Connection, Ending};
-use slots::{Pool, Slots, Ticket};
+use slots::{Pool, Slots, Ticket, reserve_interval};
 
 /// The pauses between so many attempts double, and add up to almost `tcp_timeout`.
 const ATTEMPTS_MAX: u32 = 5;
@@ -54,7 +54,7 @@ struct Peer {
     /// Only the messages below this number may be given up. They were waiting when the second of those attempts began, or the only
     /// one. The first would leave out most of a burst, because it begins with the burst's first message.
     tried_below: u64,
-    /// It has lost its slot for being silent, and has taken no message since.
+    /// Its last attempt has got no answer. One that was refused holds no slot for long, so it does not count.
     was_silent: bool,
     /// Its application is too far behind.
     is_busy: bool,
@@ -153,7 +153,7 @@ impl Sender {
             env.wake_by(env.now + pause);
         } else if peer.queue.needs_connection() {
             let is_alive = env.route_to(name).is_some_and(|it| it.is_alive);
-            let is_doubtful = !is_alive || peer.failures > 0 || peer.was_silent;
+            let is_doubtful = !is_alive || peer.was_silent;
             let pool = if is_doubtful { Pool::Doubtful } else { Pool::Main };
             peer.stage = Stage::Waiting(self.slots.join_line(pool, name));
         } else if has_datagrams {
@@ -167,12 +167,12 @@ impl Sender {
     fn fill_slots(&mut self, env: &mut Env<'_>) {
         for pool in [Pool::Main, Pool::Doubtful] {
             while self.slots.has_line(pool) {
-                if let Some(name) = self.slots.admit(pool) {
+                if let Some(name) = self.slots.admit(pool, env) {
                     self.dial(name, pool, env);
                 } else if let Some(id) = self.slots.next_to_yield(pool, env) {
                     self.end(id, Ending::Yielded, env);
                 } else {
-                    env.wake_by(env.now + (env.turn_time() / 4).max(TICK));
+                    env.wake_by(env.now + reserve_interval(env));
                     break;
                 }
             }
@@ -295,6 +295,10 @@ impl Peer {
     fn fail(&mut self, name: &str, failure: JoinFailure, env: &mut Env<'_>) -> Duration {
         // A process of another release may answer next.
         (self.failures, self.release, self.is_busy) = (self.failures + 1, None, false);
+        self.was_silent = matches!(
+            failure,
+            JoinFailure::TimedOut | JoinFailure::Stream(StreamFailure::Unreachable)
+        );
         let is_alive = env.route_to(name).is_some_and(|it| it.is_alive);
         if is_alive && self.failures < ATTEMPTS_MAX {
             if self.failures == 1 {

@@ -37,6 +37,20 @@ impl Wire {
         assert_eq!(self.messages.pop(), Some((0, name.into(), 0)));
     }
 
+    /// A sender opens a connection to node 0, asks for these limits of long messages, and says nothing more.
+    fn ask_for(&mut self, id: StreamId, name: &str, limits: &[u64]) {
+        let len = u8::try_from(name.len()).expect("short");
+        let greeting =
+            [&b"\x08\x81\xaaUserMsgLen"[..], &[len + 5, 0x56, len], name.as_bytes(), b"\x02n0"];
+        let from = b"\x01\0\0\0\x06\x1f\x0a\x0a\0\0\x09".to_vec();
+        let wants =
+            limits.iter().map(|it| [&b"\x02\0\0\0\x09\x01"[..], &it.to_be_bytes()].concat());
+        self.input(0, Input::Stream { id, event: StreamInput::Accepted { from: addr(9) } });
+        for bytes in [greeting.concat(), from].into_iter().chain(wants) {
+            self.input(0, Input::Stream { id, event: StreamInput::Data(&bytes) });
+        }
+    }
+
     fn connections(&self, node: usize) -> usize {
         let ids = (1..=2 * self.node(node).streams.dialed).map(StreamId);
         ids.filter(|it| self.node(node).messages_to(*it).is_some()).count()
@@ -158,6 +172,96 @@ fn dead_members_wait_only_for_each_other() {
             assert_eq!(wire.messages.pop(), Some((1, "n0".into(), 2_000)));
         }
     }
+}
+
+#[test]
+fn members_that_have_died_together_delay_no_later_message() {
+    let mut wire = Wire::with_members(2);
+    wire.black_hole = true;
+    for port in 1..=1_000 {
+        wire.hear_of(&format!("dead{port}"), SocketAddr::from(([10, 8, 0, 1], port)));
+        wire.send(0, &format!("dead{port}"), 2_000);
+    }
+    for _ in 0..10 {
+        wire.send(0, "n1", 2_000);
+        wire.run(140 * MILLI);
+        assert_eq!(wire.messages.pop(), Some((1, "n0".into(), 2_000)));
+        wire.run(500 * MILLI);
+    }
+}
+
+#[test]
+fn a_member_that_has_refused_once_does_not_wait_behind_dead_ones() {
+    let mut wire = Wire::with_members(2);
+    wire.black_hole = true;
+    for port in 1..=150 {
+        wire.hear_of(&format!("dead{port}"), SocketAddr::from(([10, 8, 0, 1], port)));
+        wire.send(0, &format!("dead{port}"), 2_000);
+    }
+    wire.run(12_000 * MILLI);
+    wire.black_hole = false;
+    let process = wire.nodes[1].take();
+    wire.send(0, "n1", 2_000);
+    wire.run(10 * MILLI);
+    wire.nodes[1] = process;
+    assert_eq!(wire.messages, []);
+    wire.run(700 * MILLI);
+    assert_eq!(wire.lengths(), [2_000]);
+}
+
+#[test]
+fn senders_that_died_with_grants_do_not_hold_up_the_others() {
+    let mut wire = Wire::with_members(2);
+    for number in 0..20 {
+        wire.ask_for(StreamId(1_001 + 2 * number), "a", &[cost(4 * MIB)]);
+    }
+    wire.send(1, "n0", MIB);
+    wire.run(400 * MILLI);
+    assert_eq!(wire.lengths(), [MIB]);
+}
+
+#[test]
+fn the_grants_of_a_failed_sender_go_to_those_that_wait() {
+    let mut wire = Wire::with_members(3);
+    wire.nodes[2] = None;
+    wire.run(30_000 * MILLI);
+    for number in 0..20 {
+        wire.ask_for(StreamId(1_001 + 2 * number), "n2", &[cost(4 * MIB)]);
+    }
+    wire.send(1, "n0", 4 * MIB);
+    wire.run(1_500 * MILLI);
+    assert_eq!(wire.lengths(), [4 * MIB]);
+}
+
+#[test]
+fn a_sender_cannot_hoard_grants() {
+    let mut wire = Wire::with_applications(1);
+    wire.ask_for(StreamId(1), "a", &[cost(4 * MIB), 2 * cost(4 * MIB)]);
+    assert_eq!(wire.node(0).streams.inbound_len(), 1);
+    wire.ask_for(StreamId(3), "a", &[cost(4 * MIB), 2 * cost(4 * MIB), 3 * cost(4 * MIB)]);
+    assert_eq!(wire.node(0).streams.inbound_len(), 1);
+}
+
+#[test]
+fn the_senders_to_a_slow_reader_leave_streams_for_a_join() {
+    let mut wire = Wire::new(Options { streams_max: 4, ..Options::lan() }, 8);
+    wire.out.accept_messages();
+    for node in 1..7 {
+        wire.join(node, &[0]);
+        wire.run(100 * MILLI);
+    }
+    internal::set_application_backlog(&mut wire.out, RECEIVER_ROOM);
+    for node in 1..7 {
+        wire.send(node, "n0", 100_000);
+        wire.run(10 * MILLI);
+    }
+    wire.run(60_000 * MILLI);
+    wire.join(7, &[0]);
+    wire.run(50 * MILLI);
+    assert!(wire.status(7, 0).is_some());
+    internal::set_application_backlog(&mut wire.out, 0);
+    wire.run(2_000 * MILLI);
+    assert_eq!(wire.lengths(), [100_000; 6]);
 }
 
 #[test]

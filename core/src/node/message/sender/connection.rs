@@ -19,7 +19,7 @@ use crate::wire::swim::{decode_ack, decode_error_reply};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Pool {
     Main,
-    /// For members that are not alive, or whose last attempt has failed or was silent.
+    /// For members that are not alive, or whose last attempt has got no answer.
     Doubtful,
 }
 

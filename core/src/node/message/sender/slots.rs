@@ -2,16 +2,26 @@
 //!
 //! Members that are probably dead have a pool of their own, in which they wait only for each other.
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::connection::Connection;
 pub(super) use super::connection::Pool;
 use crate::io::{StreamAction, StreamId};
-use crate::node::message::env::Env;
+use crate::node::message::env::{Env, TICK};
+use crate::time::Instant;
 
 /// The slots of each [`Pool`].
 const SLOTS: [usize; 2] = [192, 64];
+/// So many slots of [`Pool::Main`] are handed out one by one, to the member that has joined the line last. Nobody knows yet which
+/// members of a long line are dead, and a later message must not wait until all of them have been tried.
+const RESERVE: u8 = 16;
+
+/// At this pace the reserve lasts until the first silent member in it must yield.
+pub(super) fn reserve_interval(env: &Env<'_>) -> Duration {
+    (env.turn_time() / RESERVE.into()).max(TICK)
+}
 
 /// A place in the line of a pool.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -23,6 +33,8 @@ pub(super) struct Slots {
     used: [usize; 2],
     lines: [BTreeMap<u64, Arc<str>>; 2],
     tickets: u64,
+    /// When a slot of the reserve was last handed out.
+    reserve_used_at: Option<Instant>,
 }
 
 impl Slots {
@@ -40,10 +52,19 @@ impl Slots {
         self.lines[pool as usize].remove(&number);
     }
 
-    /// Takes the first member from the line, if a slot is free.
-    pub(super) fn admit(&mut self, pool: Pool) -> Option<Arc<str>> {
-        let is_free = self.used[pool as usize] < SLOTS[pool as usize];
-        is_free.then(|| self.lines[pool as usize].pop_first())?.map(|(_, name)| name)
+    /// Takes a member from the line, if a slot is free for it.
+    pub(super) fn admit(&mut self, pool: Pool, env: &Env<'_>) -> Option<Arc<str>> {
+        let free = SLOTS[pool as usize] - self.used[pool as usize];
+        let line = &mut self.lines[pool as usize];
+        if free > if pool == Pool::Main { RESERVE.into() } else { 0 } {
+            return line.pop_first().map(|(_, name)| name);
+        }
+        let is_due = self.reserve_used_at.is_none_or(|it| it + reserve_interval(env) <= env.now);
+        if free == 0 || !is_due {
+            return None;
+        }
+        self.reserve_used_at = Some(env.now);
+        line.pop_last().map(|(_, name)| name)
     }
 
     pub(super) fn insert(&mut self, id: StreamId, connection: Connection) {

@@ -201,8 +201,12 @@ impl Process {
             });
         }
         for (from, _) in &step.outputs.messages {
-            if self.status_of(from, step) != Some(MemberStatus::Alive) {
+            let status = self.status_of(from, step);
+            if status != Some(MemberStatus::Alive) {
                 self.streams.transfers.strangers.insert(from.clone());
+            }
+            if status.is_none() {
+                self.streams.transfers.unlocated.insert(from.clone());
             }
         }
         if step.is_timeout {

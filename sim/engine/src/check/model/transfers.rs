@@ -91,6 +91,8 @@ pub(super) struct Transfers {
     open: BTreeMap<StreamId, Connection>,
     /// The members whose messages have arrived while they were not alive. The node may know better addresses for them.
     pub(super) strangers: BTreeSet<String>,
+    /// Those of them that were not listed at all, and have not been dialed since. The node may have no address for them.
+    pub(super) unlocated: BTreeSet<String>,
 }
 
 impl Transfers {
@@ -238,7 +240,7 @@ impl Transfers {
                 step.pool.find(to).is_some_and(|it| step.node.member_status(it).is_some());
             if !queue.payloads.is_empty()
                 && is_listed
-                && !self.strangers.contains(to)
+                && !self.unlocated.contains(to)
                 && self.open.values().all(|it| it.to != *to)
             {
                 duty.add(queue.idle_from + pause, "send its application's messages");
@@ -268,7 +270,8 @@ impl Process {
         step: &Step<'_>,
     ) -> Verdict {
         let is_route = self.is_route(name, to, step);
-        let Transfers { queues, open, .. } = &mut self.streams.transfers;
+        let Transfers { queues, open, unlocated, .. } = &mut self.streams.transfers;
+        unlocated.remove(name);
         ensure!(
             is_route && queues.get(name).is_some_and(|it| !it.payloads.is_empty()),
             "dials {to} for {name}, although no message waits for a member there"
