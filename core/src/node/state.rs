@@ -230,6 +230,16 @@ impl Node {
             let floor = &mut self.serf.catch_up.added_below;
             *floor = state.clocks.event.max(*floor);
         }
+        // This peer introduces its strangers, but it may have missed one of their events, which the next seed would then bring.
+        // An agent that knows only itself introduces nobody else.
+        if join
+            && matches!(old, OldEvents::Skip)
+            && Correction::Strangers.holds(self.config.rules())
+            && state.status_ltimes().nth(1).is_some()
+            && self.serf.may_offer_history(&state, sender.dialed, &self.swim, turn.pool)
+        {
+            self.joins.count_as_first();
+        }
         // Joins and departures of this exchange come before what the Serf state says about them.
         self.carry_out(turn);
         if join {

@@ -165,3 +165,32 @@ fn an_event_that_two_new_hosts_share_does_not_open_the_history_of_their_next_see
     wire.run(seconds(120));
     assert_eq!([2, 3].map(|it| wire.user_events(it)), [1, 1]);
 }
+
+/// `n0` has missed the event, so the skip at `n0` does not cover it. `n3` has joined the cluster before `n2`, or has not.
+#[test]
+fn a_first_seed_that_has_missed_an_event_does_not_open_the_history_of_the_next_seed() {
+    let orders: [&[(usize, &[usize])]; 2] = [&[(3, &[2]), (3, &[1])], &[(3, &[2])]];
+    for joins in orders {
+        let mut wire = hosts(Release::CURRENT, 0, 2);
+        wire.miss_event(1, 1);
+        wire.join_in_turn(joins);
+        assert_eq!(wire.user_events(0), 0);
+        wire.join_in_turn(&[(2, &[0, 1])]);
+        wire.run(seconds(120));
+        assert_eq!([0, 2].map(|it| wire.user_events(it)), [1, 0], "{joins:?}");
+    }
+}
+
+/// The first seed is `n1`, which has missed the event too, or `n3`, which knows only itself.
+#[test]
+fn a_member_that_joins_two_seeds_gets_a_missed_event_from_the_second() {
+    for first in [1, 3] {
+        let mut wire = hosts(Release::CURRENT, 0, 2);
+        wire.join_in_turn(&[(2, &[0])]);
+        wire.run(seconds(2));
+        wire.miss_event(2, 2);
+        assert_eq!(wire.user_events(1), 0);
+        wire.join_in_turn(&[(0, &[first, 2])]);
+        assert_eq!(wire.user_events(0), 1, "n{first} is the first seed");
+    }
+}

@@ -98,6 +98,11 @@ impl Commands {
         self.joins.values().any(|it| it.is_first)
     }
 
+    /// The joins without replay skip the events of their remaining seeds, as a first join does.
+    pub(super) fn count_joins_as_first(&mut self) {
+        self.joins.values_mut().for_each(|it| it.is_first |= !it.replays);
+    }
+
     /// The check of seeds that is to ping this address.
     pub(super) fn take_seed(&mut self, to: SocketAddr) -> Option<u64> {
         let (op, check) = self.checks.iter_mut().find(|it| it.1.undialed.contains(&to))?;

@@ -9,8 +9,10 @@ use super::step::Step;
 
 impl Process {
     /// Corrects `old` for a peer that lists a stranger. To be called after the merge of SWIM's entries, before they get a status.
+    ///
+    /// Unless that peer knows only itself, the join then skips at its remaining seeds too.
     pub(super) fn beware_of_strangers(
-        &self,
+        &mut self,
         old: OldEvents,
         state: &State<'_>,
         is_join: bool,
@@ -19,7 +21,7 @@ impl Process {
         let applies = Correction::Strangers.holds(&step.rules)
             && is_join
             && self.commands.has_join(true)
-            && matches!(old, OldEvents::Delivered | OldEvents::RestWithheld);
+            && matches!(old, OldEvents::Delivered | OldEvents::RestWithheld | OldEvents::Skipped);
         let is_stranger = |name| {
             let row = step.pool.find(name).and_then(|id| self.table.get(id));
             row.filter(|it| it.profile.node != self.me).is_some_and(|it| match it.status {
@@ -37,10 +39,12 @@ impl Process {
         if !state.status_ltimes().flatten().any(counts)
             || oldest.is_some_and(|it| self.events.has_all_at(it, state))
         {
-            old
-        } else {
-            OldEvents::Skipped
+            return old;
         }
+        if state.status_ltimes().flatten().count() > 1 {
+            self.commands.count_joins_as_first();
+        }
+        OldEvents::Skipped
     }
 
     /// The entry of `state` for the live member that the node has dialed.

@@ -5,6 +5,8 @@
 //!   have joined later than the peer.
 //! - The host lacks one of the oldest events that it would accept from the peer, or the peer has none.
 //! - The host is not returning to members that it has lost, or that its snapshot remembers.
+//!
+//! Once a peer has met all three, only the last condition applies to the remaining seeds of the same join.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -30,6 +32,8 @@ pub(super) struct Unmet {
     /// The members that the current input has added, and those that it has taken for alive again after they had failed.
     added: BTreeSet<NodeId>,
     revived: BTreeSet<NodeId>,
+    /// In the current input, a peer without history has introduced a member that was unmet until then.
+    has_introduced: bool,
 }
 
 #[derive(Debug)]
@@ -38,6 +42,8 @@ struct PlainJoin {
     /// The seeds whose events looked like history when the join began. When a seed's answer arrives, the seed has already merged
     /// the host's state, so it no longer shows what it has answered.
     with_history: Vec<NodeIndex>,
+    /// The host may have skipped for an unmet member at an earlier seed.
+    skips_rest: bool,
 }
 
 /// The circumstances of a push/pull that is marked as a join, and that ends while the host has a join under way.
@@ -65,6 +71,7 @@ impl Unmet {
             Fact::Input(_) => {
                 self.added.clear();
                 self.revived.clear();
+                self.has_introduced = false;
             }
             Fact::Ended(_) => {
                 self.by_host.remove(&host);
@@ -98,6 +105,8 @@ impl Unmet {
                 // After the merge, the host's event clock is at least that of the peer.
                 let has_no_history = |own: &Node| own.info().event_time <= self.floor(host).max(1);
                 if path == EventPath::Gossip || node_of(host, stage).is_some_and(has_no_history) {
+                    self.has_introduced |=
+                        path != EventPath::Gossip && self.is_noted(host, subject, stage);
                     self.meet(host, subject, stage);
                 }
             }
@@ -107,6 +116,10 @@ impl Unmet {
 
     fn floor(&self, host: NodeIndex) -> u64 {
         self.floors.get(&host).copied().unwrap_or(0)
+    }
+
+    fn is_noted(&self, host: NodeIndex, member: NodeId, stage: Stage<'_>) -> bool {
+        self.by_host.get(&host).is_some_and(|it| it.contains(place(member, stage)))
     }
 
     fn meet(&mut self, host: NodeIndex, member: NodeId, stage: Stage<'_>) {
@@ -125,7 +138,11 @@ impl Unmet {
             let is_seed = seed == topology.advertise(peer);
             (has_events && self.looks_like_history([host, peer], is_seed, stage)).then_some(peer)
         });
-        let join = PlainJoin { seeds: seeds.to_vec(), with_history: with_history.collect() };
+        let join = PlainJoin {
+            seeds: seeds.to_vec(),
+            with_history: with_history.collect(),
+            skips_rest: false,
+        };
         self.plain_joins.insert(key, join);
     }
 
@@ -138,8 +155,7 @@ impl Unmet {
     ) -> bool {
         let Some(own) = node_of(host, stage) else { return false };
         let is_unmet = |id| {
-            let is_noted = self.by_host.get(&host).is_some_and(|it| it.contains(place(id, stage)));
-            id != own.id() && (is_noted || own.member_status(id).is_none())
+            id != own.id() && (self.is_noted(host, id, stage) || own.member_status(id).is_none())
         };
         let (pool, buffer) = (stage.scene.pool, stage.scene.scenario.config.event_buffer);
         // The peer may have ended since it wrote its state.
@@ -188,11 +204,17 @@ impl Unmet {
                 plain().any(|it| it.seeds.contains(&peer.profile.socket_addr()))
             });
         let is_back = its.is_some_and(|it| self.is_back_in_own_cluster(own, it, stage));
-        let may_skip = is_plain
+        let applies = is_plain
             && !is_back
-            && Correction::Strangers.holds(&scene.scenario.config.rules_of(stage.host(host)))
-            && (plain().any(|it| it.with_history.contains(&peer))
+            && Correction::Strangers.holds(&scene.scenario.config.rules_of(stage.host(host)));
+        let may_skip = applies
+            && (plain().any(|it| it.skips_rest || it.with_history.contains(&peer))
                 || self.looks_like_history([host, peer], is_seed, stage));
+        // A peer without history has introduced its members by now. Nothing is lost there, but the next seed is skipped too.
+        if may_skip || applies && self.has_introduced {
+            let joins = self.plain_joins.range_mut((host, 0)..=(host, u64::MAX));
+            joins.for_each(|it| it.1.skips_rest = true);
+        }
         let has_skipped = self.floor(host) < own.event_floor();
         self.floors.insert(host, own.event_floor());
         if is_seed {
@@ -252,6 +274,22 @@ mod tests {
     #[test]
     fn an_unmet_seed_excuses_no_skip_if_it_lists_a_member_that_the_host_has_lost() {
         assert_demands_the_event(&missed(40, "host6", ""));
+    }
+
+    #[test]
+    fn a_second_seed_excuses_no_skip_if_the_first_lists_no_unmet_member_that_counts() {
+        assert_demands_the_event(&missed(3, "host1', 'host2", ""));
+    }
+
+    /// `host3` and `host6` miss the event together, and `host3` has not seen `host6` join.
+    #[test]
+    fn an_unmet_seed_without_events_excuses_the_skip_at_the_next_seed() {
+        let text = "title = 't'\nnodes = 6\nduration = '200s'\nstart = { kind = 'cold', join = ['host1'] }
+            node = [{ name = 'host6', at = '20.05s' }]
+            fault = [{ at = '20s', for = '4s', partition = 'host3' }, { at = '21s', for = '3s', partition = 'host6' }]
+            work = [{ at = '21.2s', event = 'deploy', from = 'host1', coalesce = false },
+                { at = '24.001s', join = 'host3', to = ['host6', 'host1'] }]";
+        assert_eq!(Stand::with_secret("dissemination", text, "").violations(), 0);
     }
 
     #[test]
