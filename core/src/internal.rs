@@ -12,8 +12,9 @@ pub use crate::config::rule_table::{
 pub use crate::config::state_rules::{RULES, added_rules, later_rules};
 use crate::io::{Cx, Outbox, StreamId};
 use crate::node::Node;
-pub use crate::node::message::{MESSAGE_BYTES_MAX, RECEIVER_ROOM, STRANGERS_MAX, fits_datagram};
-use crate::pool::Pool;
+pub use crate::node::message::{
+    MESSAGE_BYTES_MAX, MessageView, RECEIVER_ROOM, STRANGERS_MAX, fits_datagram,
+};
 use crate::sampler::Sampler;
 pub use crate::snapshot::past::{Past, write_claim};
 pub use crate::sweeps::{Sweeps, forget_old_names};
@@ -68,42 +69,12 @@ pub fn send_message(node: &mut Node, to: &str, payload: Bytes, cx: &mut Cx<'_>) 
     node.send_application_message(to, payload, cx);
 }
 
-/// Whether [`send_message`] has a way to this name: the node lists such a member, or remembers a message from one.
-#[must_use]
-pub fn can_address(node: &Node, name: &str, pool: &Pool) -> bool {
-    node.can_address(name, pool)
-}
-
-/// Whether this stream is a connection for application messages. The node alone ends those, so the driver sets them no time limit.
-#[must_use]
-pub fn carries_messages(node: &Node, id: StreamId) -> bool {
-    node.carries_messages(id)
-}
-
-/// The receiver, if the node has dialed this stream to send application messages.
-#[must_use]
-pub fn messages_to(node: &Node, id: StreamId) -> Option<&str> {
-    node.messages_to(id)
-}
-
-/// Whether the node holds back frames for this stream until the driver calls [`stream_drained`].
-#[must_use]
-pub fn awaits_drain(node: &Node, id: StreamId) -> bool {
-    node.awaits_drain(id)
-}
-
-/// The network has taken all that the node has sent on a stream for which it [`awaits_drain`].
+/// The network has taken all that the node has sent on a stream for which it [awaits that](MessageView::awaits_drain).
 pub fn stream_drained(node: &mut Node, id: StreamId, cx: &mut Cx<'_>) {
     node.on_drained(id, cx);
 }
 
-/// Whether messages of the node to itself wait for its timer.
-#[must_use]
-pub fn has_own_messages(node: &Node) -> bool {
-    node.has_own_messages()
-}
-
-/// Delivers those without the timer, provided that the clock has moved. A real timer would take a millisecond.
+/// Delivers the node's messages to itself without its timer, provided that the clock has moved. A real timer would take a millisecond.
 pub fn deliver_own_messages(node: &mut Node, cx: &mut Cx<'_>) {
     node.deliver_own_messages(cx);
 }

@@ -11,6 +11,7 @@ mod queue;
 mod receiver;
 mod sender;
 mod strangers;
+mod view;
 
 use core::net::SocketAddr;
 
@@ -21,7 +22,6 @@ use crate::config::Config;
 use crate::event::{MemberEvent, MemberEventKind};
 use crate::io::{Cx, Message, StreamId, StreamInput};
 use crate::layer::{Send, UserSend};
-use crate::pool::Pool;
 use crate::stats::{DropReason, bump_by};
 use crate::time::{Instant, SECOND};
 use crate::timers::TimerKind;
@@ -34,6 +34,7 @@ use receiver::Receiver;
 use sender::Sender;
 pub use strangers::STRANGERS_MAX;
 use strangers::Strangers;
+pub use view::MessageView;
 
 /// Nothing tells the sender of a datagram that a queue on its way is full. So datagrams get only this burst and this rate, which
 /// ordinary buffers and lines carry, and further messages take a connection.
@@ -101,14 +102,12 @@ impl Node {
         result
     }
 
-    fn route_to(&self, name: &str, pool: &Pool) -> Option<Route> {
-        let strangers = self.streams.messages.as_ref().map(|it| &it.strangers);
-        Route::to(name, &self.swim, pool, strangers)
-    }
-
-    /// Whether this node lists a member of this name, or remembers a message from one.
-    pub(crate) fn can_address(&self, name: &str, pool: &Pool) -> bool {
-        self.route_to(name, pool).is_some()
+    /// For drivers and the simulator.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn messages(&self) -> MessageView<'_> {
+        let messages = self.streams.messages.as_deref();
+        MessageView { messages, swim: &self.swim, is_shut_down: self.shut_down }
     }
 
     /// Sends one datagram to a member, if that is known. It changes no state but that of the nonces.
@@ -124,7 +123,8 @@ impl Node {
     }
 
     fn send_datagram(&mut self, to: &str, payload: &[u8], turn: &mut Turn<'_>) {
-        let Some(Route { addr: Some(addr), profile, .. }) = self.route_to(to, turn.pool) else {
+        let Some(Route { addr: Some(addr), profile, .. }) = self.messages().route_to(to, turn.pool)
+        else {
             return;
         };
         let Some(mut message) = head(TYPE, turn.pool.name(self.id()), to) else { return };
@@ -134,7 +134,7 @@ impl Node {
     }
 
     pub(crate) fn send_application_message(&mut self, to: &str, payload: Bytes, cx: &mut Cx<'_>) {
-        let Some(route) = self.route_to(to, cx.pool).filter(|_| !self.shut_down) else {
+        let Some(route) = self.messages().route_to(to, cx.pool).filter(|_| !self.shut_down) else {
             return env::note_given_up(to, 1, None, cx.out);
         };
         let me = cx.pool.name(self.id());
@@ -174,29 +174,10 @@ impl Node {
         (left, left > 0 && self.swim.has_peers())
     }
 
-    pub(crate) fn has_own_messages(&self) -> bool {
-        !self.shut_down && self.streams.messages.as_ref().is_some_and(|it| it.receiver.has_own())
-    }
-
     pub(crate) fn deliver_own_messages(&mut self, cx: &mut Cx<'_>) {
         self.with_turn(cx, |node, turn| {
             node.with_messages(turn, |_, receiver, env| receiver.offer_own(env));
         });
-    }
-
-    /// The member to which this node sends messages on that stream.
-    pub(crate) fn messages_to(&self, id: StreamId) -> Option<&str> {
-        self.streams.messages.as_ref()?.sender.member_of(id)
-    }
-
-    /// Whether the sender or the receiver owns this stream. No session has it then.
-    pub(crate) fn carries_messages(&self, id: StreamId) -> bool {
-        let messages = self.streams.messages.as_ref();
-        messages.is_some_and(|it| it.receiver.has(id) || it.sender.member_of(id).is_some())
-    }
-
-    pub(crate) fn awaits_drain(&self, id: StreamId) -> bool {
-        !self.shut_down && self.streams.messages.as_ref().is_some_and(|it| it.sender.is_blocked(id))
     }
 
     pub(crate) fn on_drained(&mut self, id: StreamId, cx: &mut Cx<'_>) {

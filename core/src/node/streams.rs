@@ -99,7 +99,7 @@ impl Node {
     }
 
     pub(super) fn on_stream(&mut self, id: StreamId, event: StreamInput<'_>, turn: &mut Turn<'_>) {
-        if self.carries_messages(id) {
+        if self.messages().owns(id) {
             return self.on_message_stream(id, &event, turn);
         }
         match event {
@@ -350,7 +350,7 @@ impl Node {
         // What the message changed is told before the stream ends or a join is reported done.
         self.carry_out(turn);
         match (accepted, role) {
-            (true, Role::Inbound) if self.carries_messages(id) => {}
+            (true, Role::Inbound) if self.messages().owns(id) => {}
             (true, Role::Inbound) => {
                 self.finish_reply(id, message.kind() == MessageType::PushPull, turn);
             }

@@ -247,7 +247,7 @@ impl Wire {
             }
             return;
         }
-        if self.nodes[from].as_ref().is_some_and(|it| it.awaits_drain(id))
+        if self.nodes[from].as_ref().is_some_and(|it| it.messages().awaits_drain(id))
             && !self.in_flight.values().any(|it| matches!(it, (node, Delivery::Drained { id: other }) if (*node, *other) == (from, id)))
         {
             self.deliver(from, Delivery::Drained { id });
@@ -307,7 +307,9 @@ impl Wire {
                 self.input(to, Input::Stream { id, event: StreamInput::Finished });
             }
             Delivery::Drained { id } => {
-                if let Some(node) = self.nodes[to].as_mut().filter(|it| it.awaits_drain(id)) {
+                if let Some(node) =
+                    self.nodes[to].as_mut().filter(|it| it.messages().awaits_drain(id))
+                {
                     node.on_drained(
                         id,
                         &mut Cx { now: self.now, pool: &mut self.pool, out: &mut self.out },

@@ -185,7 +185,7 @@ impl Serf {
         // Peers list members mostly in the order of their ids, which here is mostly ours too.
         let mut guess = NodeId(0);
         let mut entries = state.status_ltimes();
-        let introduces = self.is_without_history(state.clocks.event);
+        let introduces = self.events.is_without_history(state.clocks.event);
         loop {
             // Almost all entries repeat what is known.
             if left.is_empty() && skip_known(&mut entries, guess, swim, cx.pool) {

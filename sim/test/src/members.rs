@@ -6,7 +6,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uwasa_app::Member;
 use uwasa_app::runtime::View;
 use uwasa_core::collections::Order as _;
-use uwasa_core::internal;
 use uwasa_core::node::{MemberView, Node};
 use uwasa_core::pool::{Pool, Profile};
 
@@ -59,6 +58,6 @@ impl View for NodeView<'_> {
     }
 
     fn can_address(&self, name: &str) -> bool {
-        internal::can_address(self.node, name, self.pool)
+        self.node.messages().can_address(name, self.pool)
     }
 }

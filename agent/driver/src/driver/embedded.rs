@@ -49,7 +49,7 @@ impl Driver {
     }
 
     pub(super) fn deliver_own_messages(&mut self) -> Flow {
-        if !internal::has_own_messages(&self.node) {
+        if !self.node.messages().has_own() {
             return Flow::On;
         }
         self.call_node(&internal::deliver_own_messages, &|_, _, _| ())
@@ -72,7 +72,7 @@ impl Driver {
             self.streams.links.open.remove(&id);
         }
         let mut flow = Flow::On;
-        if is_drained && internal::awaits_drain(&self.node, id) {
+        if is_drained && self.node.messages().awaits_drain(id) {
             flow =
                 self.call_node(&|node, cx| internal::stream_drained(node, id, cx), &|_, _, _| ());
         }

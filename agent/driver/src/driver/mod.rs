@@ -39,7 +39,6 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::event::{Event, EventMember};
 use uwasa_core::internal::Sweeps;
-use uwasa_core::internal::carries_messages;
 use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, QueryId};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Node;
@@ -451,7 +450,7 @@ impl Driver {
                 }
                 Output::Stream { id, action }
                     if self.streams.links.open.contains_key(&id)
-                        || carries_messages(&self.node, id) =>
+                        || self.node.messages().owns(id) =>
                 {
                     self.streams.act_on_link(id, &action, &self.narrator);
                 }

@@ -53,7 +53,7 @@ impl Wire {
 
     fn connections(&self, node: usize) -> usize {
         let ids = (1..=2 * self.node(node).streams.dialed).map(StreamId);
-        ids.filter(|it| self.node(node).messages_to(*it).is_some()).count()
+        ids.filter(|it| self.node(node).messages().receiver_on(*it).is_some()).count()
     }
 
     fn lengths(&self) -> Vec<usize> {

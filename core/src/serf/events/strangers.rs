@@ -5,6 +5,7 @@
 
 use core::net::SocketAddr;
 
+use super::UserEvents;
 use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::pool::{NodeId, Pool};
@@ -58,12 +59,6 @@ impl Serf {
         }
     }
 
-    /// Whether a peer with this event clock shows that the members which it has seen join have no history to offer. That is so if
-    /// their cluster has had no event yet, or only events that this node refuses anyway.
-    pub(in crate::serf) fn is_without_history(&self, event_clock: u64) -> bool {
-        event_clock <= self.events.ltime_min.max(1)
-    }
-
     /// Whether a peer's events may be history for this node, because the peer lists a stranger, and its events do not begin with
     /// ones that this node has had. To be called while only SWIM knows the new members of `state`.
     ///
@@ -94,6 +89,14 @@ impl Serf {
         let floor = events.ltime_min.max(events.time().saturating_sub(events.slots.into()));
         let ltimes = state.events().flatten().map(|it| it.0);
         ltimes.filter(|it| *it >= floor).min()
+    }
+}
+
+impl UserEvents {
+    /// Whether a peer with this event clock shows that the members which it has seen join have no history to offer. That is so if
+    /// their cluster has had no event yet, or only events that this node refuses anyway.
+    pub(in crate::serf) fn is_without_history(&self, event_clock: u64) -> bool {
+        event_clock <= self.ltime_min.max(1)
     }
 }
 

@@ -1,7 +1,6 @@
 //! Hands timeouts, datagrams, stream data and commands to a node.
 
 use uwasa_core::command::Command;
-use uwasa_core::internal;
 use uwasa_core::io::{Cx, Input, OpId, StreamId, StreamInput};
 use uwasa_core::why::Source;
 use uwasa_sim_base::{Nanos, NodeIndex};
@@ -112,7 +111,7 @@ impl World<'_> {
 
     /// The line has taken all of a transfer. A process that does not run learns that when it runs again.
     fn report_drained(&mut self, connection: u32, node: NodeIndex, id: StreamId) {
-        if !self.node(node).is_some_and(|it| internal::awaits_drain(it, id)) {
+        if !self.node(node).is_some_and(|it| it.messages().awaits_drain(id)) {
             return;
         }
         if self.fabric.presence(node).power == Power::Up {
@@ -129,7 +128,7 @@ impl World<'_> {
         let event = match what {
             Delivered::Accepted(from) => StreamInput::Accepted { from },
             Delivered::Connected => {
-                if self.node(node).is_some_and(|it| internal::messages_to(it, id).is_some()) {
+                if self.node(node).is_some_and(|it| it.messages().receiver_on(id).is_some()) {
                     self.streams.mark_transfer(node, id);
                 }
                 StreamInput::Connected

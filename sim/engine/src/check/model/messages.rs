@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use uwasa_core::internal::frames::{Frame, Framing, LONG, SHORT, Welcome, cost};
 use uwasa_core::io::StreamId;
+use uwasa_core::pool::NodeId;
 use uwasa_core::time::MILLISECOND;
 use uwasa_core::trace::MemberStatus;
 use uwasa_core::wire::stream::StreamMessage;
@@ -15,6 +16,8 @@ use uwasa_sim_scenario::Nanos;
 use super::Verdict;
 use super::process::{Duty, Process};
 use super::step::{Cause, Effect, Step};
+use super::table::Table;
+use super::transfers::Transfers;
 use super::wire::Codec;
 
 /// A user message of the type 85.
@@ -189,11 +192,27 @@ impl Inbox {
     }
 }
 
+/// The part of a process that follows its application messages, with what that part reads.
+pub(super) struct Messaging<'a> {
+    me: NodeId,
+    codec: &'a Codec,
+    inbox: &'a mut Inbox,
+    pub(super) table: &'a Table,
+    pub(super) transfers: &'a mut Transfers,
+}
+
 impl Process {
+    pub(super) fn messaging(&mut self) -> Messaging<'_> {
+        let (inbox, transfers) = (&mut self.streams.inbox, &mut self.streams.transfers);
+        Messaging { me: self.me, codec: &self.codec, inbox, table: &self.table, transfers }
+    }
+}
+
+impl Messaging<'_> {
     /// Takes the node's messages to itself and its delayed datagrams from the outputs, and notes the senders that are not alive.
     pub(super) fn note_messages(&mut self, cause: &Cause, step: &mut Step<'_>) {
         if matches!(cause, Cause::Timeout | Cause::Data(..)) {
-            let (me, own) = (step.name(self.me), &mut self.streams.inbox.own);
+            let (me, own) = (step.name(self.me), &mut self.inbox.own);
             step.outputs.messages.retain(|(from, payload)| {
                 let is_own = from == me && own.front() == Some(payload);
                 own.drain(..usize::from(is_own));
@@ -203,14 +222,14 @@ impl Process {
         for (from, _) in &step.outputs.messages {
             let status = self.status_of(from, step);
             if status != Some(MemberStatus::Alive) {
-                self.streams.transfers.strangers.insert(from.clone());
+                self.transfers.strangers.insert(from.clone());
             }
             if status.is_none() {
-                self.streams.transfers.unlocated.insert(from.clone());
+                self.transfers.unlocated.insert(from.clone());
             }
         }
         if step.is_timeout {
-            self.streams.transfers.follow_datagrams(step);
+            self.transfers.follow_datagrams(step);
         }
     }
 
@@ -228,11 +247,11 @@ impl Process {
     pub(super) fn on_send(&mut self, to: String, payload: Vec<u8>, step: &mut Step<'_>) -> Verdict {
         ensure!(step.outputs.messages.is_empty(), "delivers a message while its application sends");
         if to == step.name(self.me) {
-            self.streams.inbox.own.push_back(payload);
+            self.inbox.own.push_back(payload);
         } else if let Some(addr) = take_sent(&to, &payload, step) {
             ensure!(self.is_route(&to, addr, step), "sends a message for {to} to {addr}");
         } else {
-            self.streams.transfers.accept(to, payload, step.now);
+            self.transfers.accept(to, payload, step.now);
         }
         Ok(())
     }
@@ -244,11 +263,11 @@ impl Process {
         mut bytes: &[u8],
         step: &Step<'_>,
     ) -> Verdict {
-        if self.streams.transfers.has(id) {
-            return self.streams.transfers.check_sent(id, bytes, &self.codec, step);
+        if self.transfers.has(id) {
+            return self.transfers.check_sent(id, bytes, self.codec, step);
         }
         let mut buffer = Vec::new();
-        let is_receipt = self.streams.inbox.open.get_mut(&id).map(|it| {
+        let is_receipt = self.inbox.open.get_mut(&id).map(|it| {
             let frame =
                 self.codec.read_frame(&mut it.sent, &mut bytes, &mut buffer, true, step.config);
             matches!(frame, Some(Frame::Grant(grant)) if grant.taken == it.taken)

@@ -183,7 +183,7 @@ impl Process {
         self.nonces.check(step)?;
         self.begin_transmissions(step);
         self.events.note_wait(step.now);
-        self.note_messages(&cause, step);
+        self.messaging().note_messages(&cause, step);
         self.on_input(cause, step)?;
         ensure!(step.outputs.acked.is_empty(), "reports an ack that it has not received");
         self.report_changes(step)?;
@@ -193,7 +193,7 @@ impl Process {
             self.report_changes(step)?;
         }
         self.drop_unsent(step)?;
-        self.check_given_up(step)?;
+        self.messaging().check_given_up(step)?;
         self.advance_search(step.now + 1, step)?;
         self.end_forced_leaves(step);
         self.allow_internal_replies(step)?;
@@ -262,8 +262,8 @@ impl Process {
                 self.on_seed_list(&seeds, true, step);
                 self.on_rejoin_seeds(op, &seeds, step)
             }
-            Cause::Message(to, payload) => self.on_own_datagram(&to, &payload, step),
-            Cause::Send(to, payload) => self.on_send(to, payload, step),
+            Cause::Message(to, payload) => self.messaging().on_own_datagram(&to, &payload, step),
+            Cause::Send(to, payload) => self.messaging().on_send(to, payload, step),
             Cause::Drained => Ok(()),
             Cause::TestPath(member) => self.test_path(member, step),
             Cause::PingUnsent => self.probes.on_unsent(step.now),
@@ -354,7 +354,7 @@ impl Process {
             Some(Effect::Trace(trace)) => self.follow_trace(&trace, step),
             Some(Effect::Datagram(index)) if step.is_timeout => self.follow_datagram(index, step),
             Some(Effect::Dial(id, to)) => self.on_dial(id, to, step),
-            Some(Effect::Send(id, bytes)) => self.follow_frames(id, &bytes, step),
+            Some(Effect::Send(id, bytes)) => self.messaging().follow_frames(id, &bytes, step),
             Some(Effect::Finish(id)) => self.on_finish(id, step),
             Some(Effect::Reset(id)) => self.on_closed(id, step),
             Some(Effect::Event(Event::Query(query))) => self.follow_delivery(&query, step),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
-use uwasa_core::internal::{Correction, messages_to};
+use uwasa_core::internal::Correction;
 use uwasa_core::io::StreamId;
 use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
 use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
@@ -147,8 +147,8 @@ impl Process {
     }
 
     pub(super) fn on_dial(&mut self, id: StreamId, to: SocketAddr, step: &Step<'_>) -> Verdict {
-        if let Some(member) = messages_to(step.node, id) {
-            return self.on_transfer_dial(id, member, to, step);
+        if let Some(member) = step.node.messages().receiver_on(id) {
+            return self.messaging().on_transfer_dial(id, member, to, step);
         }
         // The pings of absent members and of namesakes have limits of their own.
         let pinged_by = step.now + 2 * duration_nanos(step.config.probe_timeout).max(SECOND);

@@ -11,8 +11,8 @@ use uwasa_core::wire::stream::StreamReader;
 use uwasa_core::wire::swim::decode_ack;
 use uwasa_sim_scenario::Nanos;
 
-use super::messages::{self, decode_batch};
-use super::process::{Duty, Process};
+use super::messages::{self, Messaging, decode_batch};
+use super::process::Duty;
 use super::step::Step;
 use super::wire::Codec;
 use super::{Stop, Verdict};
@@ -249,7 +249,7 @@ impl Transfers {
     }
 }
 
-impl Process {
+impl Messaging<'_> {
     pub(super) fn status_of(&self, name: &str, step: &Step<'_>) -> Option<MemberStatus> {
         self.table.get(step.pool.find(name)?)?.status
     }
@@ -259,7 +259,7 @@ impl Process {
         let listed = step.pool.find(name).and_then(|it| step.node.member(it, step.pool));
         listed.is_some_and(|it| it.profile.socket_addr() == to)
             || listed.is_none_or(|it| it.status != MemberStatus::Alive)
-                && self.streams.transfers.strangers.contains(name)
+                && self.transfers.strangers.contains(name)
     }
 
     pub(super) fn on_transfer_dial(
@@ -270,7 +270,7 @@ impl Process {
         step: &Step<'_>,
     ) -> Verdict {
         let is_route = self.is_route(name, to, step);
-        let Transfers { queues, open, unlocated, .. } = &mut self.streams.transfers;
+        let Transfers { queues, open, unlocated, .. } = &mut *self.transfers;
         unlocated.remove(name);
         ensure!(
             is_route && queues.get(name).is_some_and(|it| !it.payloads.is_empty()),
@@ -286,7 +286,7 @@ impl Process {
     /// A node gives up messages only after its last attempt, when their receiver is no longer listed, or when it shuts down.
     pub(super) fn check_given_up(&mut self, step: &Step<'_>) -> Verdict {
         for (name, count, has_failed) in &step.outputs.given_up {
-            let (status, transfers) = (self.status_of(name, step), &mut self.streams.transfers);
+            let (status, transfers) = (self.status_of(name, step), &mut *self.transfers);
             let queue = transfers.queues.entry(name.to_string()).or_default();
             let is_alive = status == Some(MemberStatus::Alive);
             let attempts = if is_alive { ATTEMPTS } else { status.is_some().into() };

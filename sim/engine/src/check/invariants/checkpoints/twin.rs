@@ -121,11 +121,7 @@ impl Twin {
             }
             Io::NoncesRenewed | Io::Stuck => Ok(false),
             // Like an agent with a recorder, the copy accepts no connection for an application's messages.
-            Io::Output(Output::Stream { id, .. })
-                if uwasa_core::internal::carries_messages(node, *id) =>
-            {
-                Ok(false)
-            }
+            Io::Output(Output::Stream { id, .. }) if node.messages().owns(*id) => Ok(false),
             Io::Output(output) => {
                 self.sent[1].extend(datagram(output));
                 self.has_written[1] |= is_write(output);
