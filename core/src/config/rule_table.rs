@@ -83,7 +83,7 @@ pub enum Correction {
     ResentQueries,
     /// A join without replay skips the events of a peer that lists members whom the node has not seen join.
     Strangers,
-    /// While acks arrive late, the ping of a suspect waits longer for its answer.
+    /// While acks arrive late, the ping of a suspect waits longer for its answer, and a probe that fails meanwhile starts no search.
     LateAcks,
     /// `TimeToRefute` is at most that of a LAN, if the suspect leaves several pings unanswered.
     FasterVerdicts,

@@ -1,4 +1,5 @@
-//! Measures how long acks take on a congested network, so that the check of a suspect waits long enough for its answer.
+//! Measures how long acks take on a congested network, so that the check of a suspect waits long enough for its answer, and
+//! so that congestion is not taken for a cut.
 //!
 //! docs/protocol.md, "Verified deaths". Probes keep their timeouts. Only an ack that arrives after a healthy node's probe window
 //! counts here, so packet loss alone changes nothing.
@@ -74,6 +75,10 @@ impl LateAcks {
         // Late acks that arrive all together show a paused process, and no slow network.
         let is_spread = last.arrived_at > first.arrived_at + cx.config.probe_timeout;
         recent.map(|it| it.rtt).max().filter(|_| is_spread)
+    }
+
+    pub(super) fn has_arrived_since(&self, at: Instant) -> bool {
+        self.late.last().is_some_and(|it| it.arrived_at >= at)
     }
 
     pub(super) fn is_network_slow(&self, cx: &SwimCx<'_>) -> bool {

@@ -163,6 +163,11 @@ impl Swim {
         if count == 0 || !is_useful || !is_free || !Correction::Search.holds(cx.config.rules()) {
             return;
         }
+        // The nacks are probably late too, and a search would prolong the congestion. `is_network_slow` would not do here, because
+        // it still holds long after a congested uplink has failed.
+        if self.late_acks.has_arrived_since(nacks.asked_at) {
+            return;
+        }
         // A relay waits for `probe_timeout`. The rest is for the way there and back.
         let timeout = duration_nanos(cx.config.probe_timeout);
         let due = nacks.asked_at.plus_nanos(timeout + timeout / 4).max(cx.now);

@@ -14,6 +14,7 @@ fn the_search_finds_the_losses_of_earlier_rules() {
         ("wan:competing-events", "20", "missed-events", "bypass_backlog=false"),
         ("local:leave", "150", "failed-leaves", "pace_leaves=false"),
         ("local:replaced-seed", "30", "lasting-splits", "compare_seed_lists=false"),
+        ("lan:slow-line", "80", "lasting-splits", "release='0.1.6'"),
         ("lan:seed-reboot", "5", "duplicates", "release='0.1.4'"),
         ("lan:new-seed", "5", "old-events", "release='0.1.4'"),
         ("lan:switched-seed", "5", "wrong-merges", "release='0.1.4'"),

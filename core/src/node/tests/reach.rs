@@ -53,6 +53,31 @@ fn late_nacks_call_off_the_search_after_a_crash() {
 }
 
 #[test]
+fn late_acks_of_earlier_probes_start_no_search_on_a_congested_network() {
+    let searches = |release| {
+        let mut wire = listening(release, 20);
+        // No probe window is as long as this round trip.
+        wire.delay_all(4_500);
+        wire.run(seconds(60));
+        wire.searches().len()
+    };
+    let (now, before) = (searches(Release::CURRENT), searches(Release::V0_1_6));
+    assert!(2 * now < before, "{now} searches against {before}");
+}
+
+#[test]
+fn the_late_ack_that_ends_a_probe_does_not_postpone_the_search_after_a_cut() {
+    let mut wire = listening(Release::CURRENT, 50);
+    wire.delay_all(900);
+    wire.run(seconds(20));
+    wire.delay_all(1);
+    wire.cut_at = 5;
+    wire.run(seconds(6));
+    let searches = wire.searches();
+    assert!(searches.iter().filter(|it| **it == (49, 4)).count() >= 4, "{searches:?}");
+}
+
+#[test]
 fn a_node_that_is_cut_off_alone_sends_at_most_ten_pings_a_second() {
     let mut wire = listening(Release::CURRENT, 120);
     wire.cut_at = 1;

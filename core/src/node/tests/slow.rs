@@ -8,7 +8,7 @@ use crate::msg::swim::{Dead, Suspect};
 use crate::wire::swim::{encode_dead, encode_suspect};
 
 impl Wire {
-    fn delay_all(&mut self, milliseconds: u64) {
+    pub(super) fn delay_all(&mut self, milliseconds: u64) {
         self.datagram_delay = milliseconds * MILLISECOND;
         self.stream_delay = self.datagram_delay;
     }

@@ -1,4 +1,5 @@
-//! How long the ping of a suspect waits while acks arrive late: docs/protocol.md, "Verified deaths".
+//! How long the ping of a suspect waits while acks arrive late, and when they prevent a search: docs/protocol.md, "Verified deaths"
+//! and "Cut off".
 
 use std::collections::VecDeque;
 
@@ -37,6 +38,12 @@ impl LateAcks {
     pub(super) fn measure(&mut self, started_at: Nanos, step: &Step<'_>) {
         self.answered.drain(..usize::from(self.answered.len() == RECENT_MAX));
         self.answered.push_back((started_at, step.now));
+    }
+
+    pub(super) fn has_arrived_since(&self, at: Nanos, step: &Step<'_>) -> bool {
+        let interval = duration_nanos(step.config.probe_interval);
+        Correction::LateAcks.holds(&step.rules)
+            && self.answered.iter().any(|it| it.1 >= at && it.1 - it.0 > interval)
     }
 
     /// The longest round-trip time, if late acks have arrived recently and not all together.

@@ -112,6 +112,7 @@ impl Process {
         if Correction::Search.holds(&step.rules)
             && received < enough
             && gossips
+            && !self.late_acks.has_arrived_since(asked_at, step)
             && self.table.len() > fanout + 1
             && reach.search.is_none()
             && reach.next_search_at <= step.now
