@@ -85,8 +85,7 @@ pub(super) fn recover(files: &dyn Files, peer: &Peer, rng: &mut Rng) -> Result<(
         let mut identity = new_identity(rng);
         identity.cluster = Some(new_id(rng));
         // Empty servers may have entered the former cluster while this one looked for its voters.
-        let former = read_identity(files).ok().flatten().and_then(|it| it.cluster);
-        identity.successions.extend(former.map(|from| Succession {
+        identity.successions.extend(stored_cluster(files).map(|from| Succession {
             from,
             last: 0,
             heirs: [].into(),
@@ -110,6 +109,13 @@ pub fn last_entry(files: &dyn Files) -> Result<LogId, StorageError> {
         return Err(StorageError::Empty(files.path("")));
     }
     Ok(past.last_log_id())
+}
+
+/// The ID of the cluster that a data directory belongs to, unless its identity is missing or damaged.
+#[doc(hidden)]
+#[must_use]
+pub fn stored_cluster(files: &dyn Files) -> Option<u64> {
+    read_identity(files).ok()??.cluster
 }
 
 pub(super) fn save_identity(files: &dyn Files, identity: &Identity) -> Result<(), StorageError> {

@@ -18,7 +18,7 @@ mod tests;
 mod wal;
 mod writer;
 
-pub use data_dir::{RECOVER, last_entry};
+pub use data_dir::{RECOVER, last_entry, stored_cluster};
 pub(crate) use data_dir::{new_identity, open};
 pub use error::StorageError;
 pub(crate) use files::DIR;

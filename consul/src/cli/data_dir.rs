@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::storage::{MOVED, MOVED_NOW, RECOVER};
+use uwasa_catalog::storage::{MOVED, MOVED_NOW, RECOVER, stored_cluster};
 use uwasa_core::collections::Order as _;
 
 use super::call::{Call, CommandResult};
 use super::error::ArgumentError;
 use super::{say, warn};
-use crate::storage;
+use crate::storage::{self, Directory};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DataDirError {
@@ -35,14 +35,32 @@ pub(super) fn inspect(call: &Call) -> CommandResult {
     let Some((_, _, newest)) = found.first() else { return Ok(1) };
     say(&format!("{:<8}{:<14}Directory", "Term", "Index"));
     found.iter().for_each(|(term, index, dir)| say(&format!("{term:<7} {index:<13} {dir}")));
+    say("");
+    let mut clusters = Vec::new();
+    for (_, _, dir) in &found {
+        let cluster = stored_cluster(&Directory::new(dir));
+        let shown = cluster.map_or_else(|| "unknown".to_owned(), |id| format!("{id:016x}"));
+        say(&format!("Cluster ID of {dir}: {shown}"));
+        clusters.extend(cluster);
+    }
+    let status = u8::from(found.len() < call.args.len());
+    // Wiped servers that have formed a new cluster soon have a longer log than the survivors.
+    if clusters.windows(2).any(|pair| pair[0] != pair[1]) {
+        say(
+            "\nThese directories belong to different clusters, so their terms and indexes do not say which data is newer.\n\
+             Find the cluster that has your keys with `consul kv export -from=DATA_DIR`, and inspect only its directories.",
+        );
+        return Ok(status);
+    }
     say(&format!(
         "\nThe newest data has the highest term, then the highest index: here it is in {newest}.\n\
+         Compare it only with servers that have the same cluster ID.\n\
          If the quorum is lost for good and no other server has newer data: stop all servers, run\n\
          `consul operator raft recover {newest}`, which creates {},\n\
          and start that server. Then start the others with empty data directories.",
         Path::new(newest).join(RECOVER).display()
     ));
-    Ok(u8::from(found.len() < call.args.len()))
+    Ok(status)
 }
 
 pub(super) fn confirm_move(call: &Call) -> CommandResult {

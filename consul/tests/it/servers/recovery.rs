@@ -110,6 +110,26 @@ fn the_recover_file_restarts_the_newest_server_as_a_single_voter() {
 }
 
 #[test]
+fn inspect_recommends_no_directory_among_those_of_different_clusters() {
+    let mut clusters = [Cluster::new(1, 0), Cluster::new(1, 0)];
+    let [first, second] = clusters.each_mut().map(|cluster| {
+        write_with_retry(&cluster.agents[0], "key");
+        cluster.kill(&[0]);
+        cluster.agents[0].config["data_dir"].as_str().unwrap().to_owned()
+    });
+    let inspect = || run(&clusters[0].agents[0], &["operator", "raft", "inspect", &first, &second]);
+    let told = inspect();
+    assert!(told.contains("different clusters") && !told.contains("raft recover"), "{told}");
+    // A damaged identity is no evidence of another cluster, and a recovery replaces it.
+    fs::write(format!("{second}/server/identity"), "damaged").unwrap();
+    let told = inspect();
+    assert!(
+        told.contains(&format!("{second}: unknown")) && told.contains("raft recover"),
+        "{told}"
+    );
+}
+
+#[test]
 fn a_server_without_data_is_not_recovered() {
     let mut cluster = Cluster::prepared(3, 0);
     let dir = cluster.agents[0].dir.path().join("data/server");
