@@ -1,5 +1,6 @@
 //! Passes what LAN gossip knows to the sans-IO agent: members and this node's coordinate. Also receives user events.
 
+use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -53,9 +54,11 @@ fn member(found: &event::Member, config: &Config) -> Option<Arc<Member>> {
 }
 
 pub(crate) async fn scan(agent: &RunningAgent) {
-    let found = agent.gossip.lan.members().await;
-    let members = found.iter().filter_map(|found| member(found, &agent.config));
-    agent.driver.handle(Input::Members(members.collect()));
+    let deliver = |found: Vec<event::Member>| {
+        let members = found.iter().filter_map(|found| member(found, &agent.config));
+        agent.driver.handle(Input::Members(members.collect()));
+    };
+    agent.lan_reports.report(agent.gossip.lan.members(), deliver).await;
 }
 
 /// Starts the task that follows gossip. `on_exec` gets the payload of each `consul exec` event.
@@ -84,7 +87,12 @@ pub(crate) async fn follow(agent: &Arc<RunningAgent>, on_exec: fn(&Arc<RunningAg
             };
             match event.as_deref() {
                 None => return,
-                Some(AgentEvent::Members { kind, members }) => pass_on(&agent, *kind, members),
+                Some(AgentEvent::Members { kind, members }) => {
+                    agent
+                        .lan_reports
+                        .report(ready(members), |members| pass_on(&agent, *kind, members))
+                        .await;
+                }
                 Some(event) => {
                     match agent.with_local(|local, _| agent.events.receive(event, local)) {
                         Some(Internal::Exec(command)) => on_exec(&agent, &command),

@@ -7,6 +7,7 @@ mod login;
 pub(crate) mod members;
 mod persist;
 pub(crate) mod relay;
+mod report_order;
 pub(crate) mod tokens;
 pub(crate) mod wan;
 
@@ -53,6 +54,10 @@ pub(crate) struct RunningAgent {
     pub(crate) persistence: Option<Persistence>,
     /// Notified when the members are to be read from gossip.
     pub(crate) scan_due: Notify,
+    /// Every report of the LAN pool's members passes through this.
+    pub(crate) lan_reports: report_order::ReportOrder,
+    /// The same for the WAN pool.
+    pub(crate) wan_reports: report_order::ReportOrder,
     /// Requests to reload the configuration.
     pub(crate) reloads: mpsc::Sender<tokio::sync::oneshot::Sender<Result<(), ReloadError>>>,
     /// Notified when a shutdown is requested.

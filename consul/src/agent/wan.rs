@@ -1,6 +1,7 @@
 //! The WAN pool of a server: passes its members to the sans-IO agent, joins and leaves it, and reads its coordinates.
 
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
@@ -14,6 +15,8 @@ use uwasa_core::coordinate::Coordinate;
 
 use super::RunningAgent;
 use super::members::MEMBER_EVENTS;
+use super::report_order::ReportOrder;
+use crate::driver::Driver;
 use crate::gossip::{self, GossipError, GossipPool};
 
 /// Most queued member events. Each event leads to a scan of all members, so a lost one does no harm.
@@ -55,19 +58,23 @@ fn member(found: &event::Member) -> Option<WanMember> {
     Some(WanMember::new(&found.name, datacenter, gossip, port, found.status?))
 }
 
+async fn scan(pool: &GossipPool, driver: &Driver, order: &ReportOrder) {
+    let deliver = |found: Vec<event::Member>| {
+        driver.handle(Input::WanMembers(found.iter().filter_map(member).collect()));
+    };
+    order.report(pool.members(), deliver).await;
+}
+
 /// Starts the task that follows the pool until it ends.
 pub(crate) async fn follow(agent: &RunningAgent) {
     let Some(pool) = agent.gossip.wan() else { return };
     let filters = Filter::parse_list(MEMBER_EVENTS).unwrap_or_default();
     let mut changes = pool.subscribe(EVENTS, filters, "datacenters".to_owned()).await;
-    let driver = agent.driver.clone();
-    let scan = async move || {
-        driver.handle(Input::WanMembers(pool.members().await.iter().filter_map(member).collect()));
-    };
-    scan().await;
+    let (driver, order) = (agent.driver.clone(), agent.wan_reports.clone());
+    scan(&pool, &driver, &order).await;
     task::spawn(async move {
         while changes.next().await.is_some() {
-            scan().await;
+            scan(&pool, &driver, &order).await;
         }
     });
 }
@@ -90,9 +97,7 @@ pub(crate) async fn join(agent: &RunningAgent, address: String) -> Result<(), Wa
     let pool = pool(agent)?;
     let joined = pool.join(&[address], false).await;
     // The next request may come before the member events have.
-    agent
-        .driver
-        .handle(Input::WanMembers(pool.members().await.iter().filter_map(member).collect()));
+    scan(&pool, &agent.driver, &agent.wan_reports).await;
     joined.error.map_or(Ok(()), |error| Err(error.into()))
 }
 
@@ -110,7 +115,8 @@ pub(crate) async fn leave(agent: &RunningAgent) -> Result<(), WanError> {
     *left = Some(pool.keyring().await.unwrap_or_default());
     agent.gossip.set_wan(None);
     pool.shut_down().await;
-    agent.driver.handle(Input::WanMembers(Vec::new()));
+    let deliver = |none| agent.driver.handle(Input::WanMembers(none));
+    agent.wan_reports.report(ready(Vec::new()), deliver).await;
     Ok(())
 }
 

@@ -127,6 +127,8 @@ async fn run_agent(
         telemetry,
         persistence,
         scan_due: Notify::new(),
+        lan_reports: Default::default(),
+        wan_reports: Default::default(),
         reloads,
         shutdown: Notify::new(),
         exit: Arc::default(),
