@@ -58,7 +58,7 @@ pub(crate) async fn scan(agent: &RunningAgent) {
         let members = found.iter().filter_map(|found| member(found, &agent.config));
         agent.driver.handle(Input::Members(members.collect()));
     };
-    agent.lan_reports.report(agent.gossip.lan.members(), deliver).await;
+    agent.lan_reports.report_list(agent.gossip.lan.members(), deliver).await;
 }
 
 /// Starts the task that follows gossip. `on_exec` gets the payload of each `consul exec` event.

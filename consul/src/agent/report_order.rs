@@ -14,6 +14,22 @@ impl ReportOrder {
         let _turn = self.0.lock().await;
         deliver(read.await);
     }
+
+    /// Reports a pool's list of members, unless the pool has stopped.
+    ///
+    /// A running pool lists at least itself. The empty list of a stopped pool would erase the members of its successor.
+    pub(super) async fn report_list<T>(
+        &self,
+        read: impl Future<Output = Vec<T>>,
+        deliver: impl FnOnce(Vec<T>),
+    ) {
+        let unless_stopped = |list: Vec<T>| {
+            if !list.is_empty() {
+                deliver(list);
+            }
+        };
+        self.report(read, unless_stopped).await;
+    }
 }
 
 #[cfg(test)]
@@ -32,9 +48,17 @@ mod tests {
         };
         tokio::join!(
             biased;
-            order.report(slow_list, |list| *known.borrow_mut() = list),
+            order.report_list(slow_list, |list| *known.borrow_mut() = list),
             order.report(ready("second"), |joined| known.borrow_mut().push(joined)),
         );
         assert_eq!(known.into_inner(), ["first", "second"]);
+    }
+
+    #[tokio::test]
+    async fn a_stopped_pool_does_not_erase_the_members_of_its_successor() {
+        let (order, mut known) = (ReportOrder::default(), Vec::new());
+        order.report_list(ready(vec!["successor"]), |list| known = list).await;
+        order.report_list(ready(Vec::new()), |list| known = list).await;
+        assert_eq!(known, ["successor"]);
     }
 }

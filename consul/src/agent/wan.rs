@@ -62,7 +62,7 @@ async fn scan(pool: &GossipPool, driver: &Driver, order: &ReportOrder) {
     let deliver = |found: Vec<event::Member>| {
         driver.handle(Input::WanMembers(found.iter().filter_map(member).collect()));
     };
-    order.report(pool.members(), deliver).await;
+    order.report_list(pool.members(), deliver).await;
 }
 
 /// Starts the task that follows the pool until it ends.
