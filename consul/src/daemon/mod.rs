@@ -140,9 +140,7 @@ async fn run_agent(
     }
     let pool = connections::Pool::new(connections::budget());
     rpc::listener::serve(RpcHandler(Arc::clone(&agent), Default::default()), port, &pool);
-    members::follow(&agent, exec::start).await;
-    wan::follow(&agent).await;
-    register_leader(&agent).await;
+    learn_members(&agent).await;
     agent.start(effects);
     crate::auto_encrypt::start(&agent);
     let _ = agent.dns.set(dns::serve(&agent.config, &agent.driver)?);
@@ -160,6 +158,13 @@ async fn run_agent(
         error = join_and_serve(&agent, words, followed, flight, hangup, asked) => return Err(error),
     };
     shut_down(&agent, &http, graceful).await
+}
+
+/// Tells the agent of the members that exist before it serves requests: those of both pools, and a single server itself.
+async fn learn_members(agent: &Arc<RunningAgent>) {
+    members::follow(agent, exec::start).await;
+    wan::follow(agent).await;
+    register_leader(agent).await;
 }
 
 fn log_warnings(agent: &RunningAgent) {
