@@ -1,4 +1,4 @@
-//! The backup file: a gzipped tar of `meta.json`, `state.bin` and `SHA256SUMS`.
+//! The backup file: a gzipped tar of `meta.json`, `state.bin` and `SHA256SUMS`. One in Uwasa's format also has `uwasa-format.txt`.
 
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -16,6 +16,14 @@ use super::gzip::Members;
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
+/// Consul's leader panics at a state in Uwasa's format, and then fails at every start. But it first refuses an archive with a
+/// file that it does not know, and names that file in its error. Every release of Uwasa skips such a file.
+const MARKER: &str = "uwasa-format.txt";
+const MARKER_TEXT: &[u8] =
+    b"This backup is in Uwasa's format, which HashiCorp Consul cannot restore.\n\
+    To make one for Consul, run Uwasa's command: consul snapshot save -format=consul FILE\n";
+/// So much of the beginning of a backup is enough for [`read_meta`] and [`missing_marker`].
+pub(crate) const HEAD_BYTES: u64 = 256 << 10;
 /// Largest file in an archive beside the state, and most bytes behind the last file.
 const SMALL_MAX: u64 = 1 << 20;
 /// Most files in an archive.
@@ -136,7 +144,7 @@ pub(crate) fn write(
     let state = Backup::of(store);
     let meta =
         json!({"Datacenter": datacenter, "ClusterID": cluster.map(|id| format!("{id:016x}"))});
-    pack(store.modify_index(), meta, &|out| state.write(out), out)
+    pack(store.modify_index(), Format::Uwasa(meta), &|out| state.write(out), out)
 }
 
 /// Writes a backup that HashiCorp's Consul restores.
@@ -151,17 +159,22 @@ pub(crate) fn write_for_consul(
     let inventory = std::cell::Cell::default();
     pack(
         store.modify_index(),
-        json!({}),
+        Format::Consul,
         &|out| consul::write(store, datacenter, out).map(|written| inventory.set(written)),
         out,
     )?;
     Ok(inventory.take())
 }
 
-/// `meta` has the fields of `meta.json` that Consul's backups lack.
+enum Format {
+    /// With the fields of `meta.json` that Consul's backups lack.
+    Uwasa(Value),
+    Consul,
+}
+
 fn pack(
     index: u64,
-    mut meta: Value,
+    format: Format,
     state: &dyn Fn(&mut dyn Write) -> io::Result<()>,
     out: impl Write,
 ) -> io::Result<()> {
@@ -170,31 +183,74 @@ fn pack(
     state(&mut counted)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let id = format!("1-{index}-{}", now.as_millis());
+    let (mut meta, is_marked) = match format {
+        Format::Uwasa(meta) => (meta, true),
+        Format::Consul => (json!({}), false),
+    };
     meta["ID"] = id.into();
     for (name, value) in [("Version", 1), ("Index", index), ("Term", 1), ("Size", counted.bytes)] {
         meta[name] = value.into();
     }
     let mut gzip = flate2::write::GzEncoder::new(out, flate2::Compression::fast());
-    let mut add = |name: &str, size: u64, content: &dyn Fn(&mut dyn Write) -> io::Result<()>| {
-        let mut header = tar::Header::new_gnu();
-        header.set_path(name)?;
-        header.set_size(size);
-        header.set_mode(0o600);
-        header.set_mtime(now.as_secs());
-        header.set_cksum();
-        gzip.write_all(header.as_bytes())?;
-        let mut file = BufWriter::with_capacity(BUFFER_BYTES, Tally::new(&mut gzip));
-        content(&mut file)?;
-        let line = file.into_inner()?.line(name);
-        io::copy(&mut io::repeat(0).take(size.next_multiple_of(BLOCK) - size), &mut gzip)?;
-        Ok::<_, io::Error>(line + "\n")
-    };
-    let meta = format!("{meta}\n");
-    let sums = add(META, meta.len() as u64, &|file| file.write_all(meta.as_bytes()))?
-        + &add(STATE, counted.bytes, state)?;
-    add(SUMS, sums.len() as u64, &|file| file.write_all(sums.as_bytes()))?;
+    let (time, meta) = (now.as_secs(), format!("{meta}\n"));
+    // The snapshot agent expects `meta.json` first.
+    let mut sums = append_bytes(&mut gzip, META, time, meta.as_bytes())?;
+    if is_marked {
+        sums += &append_bytes(&mut gzip, MARKER, time, MARKER_TEXT)?;
+    }
+    sums += &append(&mut gzip, STATE, time, counted.bytes, state)?;
+    append_bytes(&mut gzip, SUMS, time, sums.as_bytes())?;
     io::copy(&mut io::repeat(0).take(2 * BLOCK), &mut gzip)?;
     gzip.finish()?.flush()
+}
+
+/// Appends a file of `size` bytes to a tar, and returns its line of `SHA256SUMS`.
+fn append(
+    tar: &mut dyn Write,
+    name: &str,
+    time: u64,
+    size: u64,
+    content: &dyn Fn(&mut dyn Write) -> io::Result<()>,
+) -> io::Result<String> {
+    let mut header = tar::Header::new_gnu();
+    header.set_path(name)?;
+    header.set_size(size);
+    header.set_mode(0o600);
+    header.set_mtime(time);
+    header.set_cksum();
+    tar.write_all(header.as_bytes())?;
+    let mut file = BufWriter::with_capacity(BUFFER_BYTES, Tally::new(&mut *tar));
+    content(&mut file)?;
+    let line = file.into_inner()?.line(name);
+    io::copy(&mut io::repeat(0).take(size.next_multiple_of(BLOCK) - size), tar)?;
+    Ok(line + "\n")
+}
+
+fn append_bytes(tar: &mut dyn Write, name: &str, time: u64, bytes: &[u8]) -> io::Result<String> {
+    append(tar, name, time, bytes.len() as u64, &|file| file.write_all(bytes))
+}
+
+/// The bytes to send before a backup that begins with `head`, so that Consul refuses it if it is in Uwasa's format. They are a
+/// gzip member with the marker file for a backup of 0.1.7 or earlier, and empty for every other file.
+///
+/// # Errors
+/// The marker cannot be compressed.
+pub(crate) fn missing_marker(head: &[u8]) -> io::Result<Vec<u8>> {
+    let is_missing = || {
+        let mut tar = tar::Archive::new(Members::new(head));
+        let mut entries = tar.entries().ok()?.raw(true).take(FILES_MAX).map_while(Result::ok);
+        let mut entry = entries
+            .find(|it| [MARKER, STATE].iter().any(|name| *it.path_bytes() == *name.as_bytes()))?;
+        let mut first = [0];
+        entry.read_exact(&mut first).ok()?;
+        Some(*entry.path_bytes() == *STATE.as_bytes() && !consul::is_consul(first[0]))
+    };
+    if is_missing() != Some(true) {
+        return Ok(Vec::new());
+    }
+    let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    append_bytes(&mut gzip, MARKER, 0, MARKER_TEXT)?;
+    gzip.finish()
 }
 
 /// Reads a backup of Uwasa or of Consul to its end. `sink` gets the size of the state and its rows, chunk by chunk,
@@ -204,10 +260,18 @@ fn pack(
 /// [`ArchiveError`]. Checksums come last, so chunks may have been given by then.
 pub(crate) fn read(
     input: impl Read,
-    sink: impl FnMut(u64, Snapshot) -> bool,
+    mut sink: impl FnMut(u64, Snapshot) -> bool,
 ) -> Result<Contents, ArchiveError> {
     let mut input = Tally { hash: None, ..Tally::new(input) };
-    match unpack(&mut input, sink) {
+    let (mut servers, mut inventory) = (ListedServers::default(), None);
+    let meta = unpack(&mut input, &mut |size, file| {
+        inventory = read_state(file, &mut |chunk| {
+            servers.read(&chunk);
+            sink(size, chunk)
+        })?;
+        Ok(())
+    });
+    match meta.map(|meta| Contents { meta, inventory, servers }) {
         // Shorter input is no archive at all, and gets Consul's message.
         Err(ArchiveError::Unpack(error))
             if error.kind() == io::ErrorKind::UnexpectedEof && input.bytes >= GZIP_HEADER_BYTES =>
@@ -219,13 +283,21 @@ pub(crate) fn read(
     }
 }
 
-fn unpack(
-    input: impl Read,
-    mut sink: impl FnMut(u64, Snapshot) -> bool,
-) -> Result<Contents, ArchiveError> {
+/// Compares the checksums of a backup without decoding its state. That finds any damage to a file that [`read`] once accepted.
+///
+/// # Errors
+/// [`ArchiveError`].
+pub(crate) fn verify_checksums(input: impl Read) -> Result<(), ArchiveError> {
+    unpack(input, &mut |_, file| Ok(io::copy(file, &mut io::sink()).map(drop)?)).map(drop)
+}
+
+/// Gets the size and the content of `state.bin`, and reads it to its end.
+type StateReader<'a> = dyn FnMut(u64, &mut dyn Read) -> Result<(), ArchiveError> + 'a;
+
+/// Returns `meta.json` if all checksums match.
+fn unpack(input: impl Read, on_state: &mut StateReader<'_>) -> Result<Value, ArchiveError> {
     let mut tar = tar::Archive::new(Members::new(input));
-    let (mut meta, mut state, mut sums, mut inventory) = (None, None, None, None);
-    let mut servers = ListedServers::default();
+    let (mut meta, mut state, mut sums) = (None, None, None);
     // Raw: the library would read long names and sparse maps of any size into memory.
     for (count, entry) in tar.entries()?.raw(true).enumerate() {
         let entry = entry?;
@@ -241,12 +313,9 @@ fn unpack(
         }
         let mut file = Tally::new(entry);
         if name == STATE && state.is_none() {
-            let decoded = read_state(&mut file, &mut |chunk| {
-                servers.read(&chunk);
-                sink(size, chunk)
-            });
+            let decoded = on_state(size, &mut file);
             file.error.take().map_or(Ok(()), Err)?;
-            inventory = decoded?;
+            decoded?;
             if file.bytes < size {
                 return Err(ArchiveError::Checksum(STATE));
             }
@@ -270,7 +339,7 @@ fn unpack(
             return Err(ArchiveError::Checksum(name));
         }
     }
-    Ok(Contents { meta: serde_json::from_slice(&meta)?, inventory, servers })
+    Ok(serde_json::from_slice(&meta)?)
 }
 
 /// `meta.json` alone, which comes first in every backup. No checksum is verified, so the cost does not grow with the state.
@@ -356,6 +425,32 @@ mod tests {
         assert!(!ids.is_empty() && origin["cluster"].is_null(), "{origin}");
     }
 
+    fn names(archive: &[u8]) -> Vec<String> {
+        let mut tar = tar::Archive::new(Members::new(archive));
+        tar.entries().unwrap().map(|it| it.unwrap().path().unwrap().display().to_string()).collect()
+    }
+
+    #[test]
+    fn only_a_backup_in_uwasas_format_has_the_file_that_consul_refuses() {
+        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        write(&Store::default(), ("dc1", Some(7)), &mut ours).unwrap();
+        write_for_consul(&Store::default(), "dc1", &mut theirs).unwrap();
+        assert_eq!(names(&ours), [META, MARKER, STATE, SUMS]);
+        assert_eq!(names(&theirs), [META, STATE, SUMS]);
+        let recorded = include_bytes!("../../tests/data/from-consul/shop.snap");
+        for file in [&ours[..], &theirs, recorded, b"no archive", b""] {
+            assert!(missing_marker(file).unwrap().is_empty());
+        }
+    }
+
+    #[test]
+    fn a_backup_of_an_earlier_release_gets_the_marker_and_stays_readable() {
+        let old = include_bytes!("../../tests/data/origin/backup.tgz");
+        let marked = [&missing_marker(old).unwrap()[..], old].concat();
+        assert_eq!(names(&marked), [MARKER, META, STATE, SUMS]);
+        assert_eq!(read(&marked[..], |_, _| true).unwrap().meta, read_meta(&old[..]).unwrap());
+    }
+
     #[test]
     fn gzip_may_have_several_members_and_padding() {
         let (mut archive, mut tar, mut parts) = (Vec::new(), Vec::new(), Vec::new());
@@ -379,6 +474,7 @@ mod tests {
         for end in 0..archive.len() {
             let error = read(&archive[..end], |_, _| true).unwrap_err().to_string();
             assert_eq!(error.contains("copy or save it again"), end >= 10, "{end}: {error}");
+            verify_checksums(&archive[..end]).unwrap_err();
         }
     }
 }

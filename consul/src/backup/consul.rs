@@ -88,7 +88,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
     Ok(tokio::task::spawn_blocking(work).await?)
 }
 
-/// Consul's leader panics at a state in Uwasa's format, so no byte is sent before the whole archive has been read.
+/// Consul's leader panics at a backup of Uwasa 0.1.7 or earlier, so no byte is sent before the whole archive has been read.
 fn verified(upload: &mut dyn Read) -> Result<File, api::Error> {
     let failed = |error: io::Error| {
         api::Error::Failed(format!(

@@ -79,3 +79,12 @@ fn an_upload_that_breaks_off_changes_nothing_and_one_that_half_closes_is_restore
     }
     assert_eq!(agent.get("/v1/kv/large/?keys").as_array().map(Vec::len), Some(8));
 }
+
+#[test]
+fn a_stored_backup_with_the_file_that_consul_refuses_is_restored() {
+    let agent = server();
+    let restored = restore(&agent, include_bytes!("../../data/marked/backup.tgz"));
+    assert_eq!(restored.status, 200, "{}", restored.text());
+    assert_eq!(agent.get("/v1/kv/?keys"), json!(["colour"]));
+    assert_eq!(get(&agent, "/v1/kv/colour?raw").text(), "blue");
+}
