@@ -40,18 +40,26 @@ pub fn parse(text: &str, is_hcl: bool) -> Result<File, ParseError> {
 /// `None` if it has no such block.
 ///
 /// # Errors
-/// The syntax is invalid, or the block has a key that `read` rejects or does not take.
+/// - The syntax is invalid.
+/// - The block has a key that `read` rejects or does not take.
+/// - One of `inner_keys` stands beside the block, as after a misplaced brace.
 #[doc(hidden)]
 pub fn parse_block(
     text: &str,
     is_hcl: bool,
     name: &str,
+    inner_keys: &[&str],
     read: impl FnOnce(&mut Fields),
 ) -> Result<Option<Vec<(String, Position)>>, ParseError> {
     let (root, repeated) = tree(text, is_hcl)?;
     let mut fields = Fields::open(Style::File, "", root.to_value())
         .map_err(|error| locate(text, &root, vec![error]))?;
     let found = fields.inner(name, read);
+    for key in inner_keys {
+        if fields.take(key).is_some() {
+            fields.wrong(key, &format!("belongs inside the block {name}"));
+        }
+    }
     fields.take_rest();
     fields.close().map_err(|errors| locate(text, &root, errors))?;
     Ok(found.map(|()| repeated))

@@ -110,10 +110,11 @@ pub(crate) fn services(
 /// Passes the top-level block `name` of each file to `read`, and skips all other settings. Returns whether a file has the block.
 ///
 /// # Errors
-/// A file cannot be read, or its block is invalid.
+/// A file cannot be read, its block is invalid, or it has one of `inner_keys` outside the block.
 pub(crate) fn read_blocks(
     paths: &[String],
     name: &str,
+    inner_keys: &[&str],
     warnings: &mut Vec<Warning>,
     mut read: impl FnMut(&mut Fields),
 ) -> Result<bool, ConfigError> {
@@ -121,7 +122,7 @@ pub(crate) fn read_blocks(
     for Source { path, text, .. } in sources(paths, "") {
         let Some(text) = readable(&path, text)? else { continue };
         let is_hcl = file::format_of(&path) == Some("hcl");
-        let repeated = file::parse_block(&text, is_hcl, name, &mut read)
+        let repeated = file::parse_block(&text, is_hcl, name, inner_keys, &mut read)
             .map_err(|error| ConfigError::Parse { path: path.clone(), error })?;
         is_found |= repeated.is_some();
         for (key, position) in repeated.into_iter().flatten() {

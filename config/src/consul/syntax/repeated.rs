@@ -16,6 +16,9 @@ const DEFINITIONS: [(&str, &str); 5] = [
     ("upstreams", "upstreams"),
     ("paths", "paths"),
 ];
+/// Blocks under the snapshot agent's `backup_destinations`, of which each is a destination of its own.
+const DESTINATIONS: [&str; 4] =
+    ["local_storage", "aws_storage", "azure_blob_storage", "google_storage"];
 /// Maps whose keys the user chooses: they are case-sensitive.
 const USER_MAPS: [&str; 6] =
     ["node_meta", "meta", "header", "response_headers", "service_ttl", "tagged_addresses"];
@@ -99,6 +102,9 @@ fn join(node: &mut Node, is_hcl: bool, is_user_map: bool, replaced: &mut Vec<(St
         }
     }
     for (key, mut entry) in by_key {
+        if let ("backup_destinations", Kind::Object(blocks)) = (&*key, &mut entry.node.kind) {
+            DESTINATIONS.into_iter().for_each(|kind| gather(blocks, is_hcl, kind, kind));
+        }
         // The `config` of a proxy is the user's own at every depth.
         if is_user_map || key != "config" {
             join(

@@ -1,10 +1,10 @@
-//! The two steps of a backup: the download into the directory, and the copy command.
+//! The two steps of a backup: the download into the first directory, and the copies, by the copy command and into further directories.
 
 use std::time::Duration;
 
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use tracing::{Dispatch, debug, dispatcher, info, warn};
+use tracing::{Dispatch, debug, dispatcher, error, info, warn};
 use uwasa_core::time::duration_nanos;
 use uwasa_platform_runtime::signal::Signal;
 
@@ -28,10 +28,21 @@ pub(super) fn now() -> u64 {
     duration_nanos(clock::wall())
 }
 
+/// Runs file operations on another thread. A large file takes long to verify and to sync, and this thread must renew the session
+/// meanwhile.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, SnapshotAgentError> + Send + 'static,
+) -> Result<T, SnapshotAgentError> {
+    let log = Dispatch::default();
+    spawn_blocking(move || dispatcher::with_default(&log, work)).await?
+}
+
 pub(super) struct Backups<'a> {
     pub(super) api: &'a Api,
     pub(super) settings: &'a Settings,
+    /// Downloads go here, and the copy command reads them here.
     pub(super) directory: Directory,
+    pub(super) further_directories: Vec<Directory>,
 }
 
 impl Backups<'_> {
@@ -50,16 +61,27 @@ impl Backups<'_> {
             .map_err(|_| SnapshotAgentError::SaveTimeout(DOWNLOAD_MINUTES_MAX))??;
         let Settings { interval, retain, .. } = *self.settings;
         let may_stand_in = move |old| may_reuse && is_same_interval(old, id, interval);
-        let (directory, log) = (self.directory.clone(), Dispatch::default());
-        // A large file takes long to verify and to sync, and this thread must renew the session meanwhile.
-        let stored = spawn_blocking(move || {
-            dispatcher::with_default(&log, || directory.store(file, id, may_stand_in, retain))
-        });
-        Ok(stored.await.map_err(SnapshotAgentError::from)??)
+        let directory = self.directory.clone();
+        Ok(blocking(move || directory.store(file, id, may_stand_in, retain)).await?)
+    }
+
+    /// Makes all copies that are still missing. One that fails does not prevent the others.
+    pub(super) async fn copy(&self, id: u64) -> Result<(), SnapshotAgentError> {
+        let mut results = Vec::new();
+        for target in self.further_directories.iter().cloned() {
+            let (source, retain) = (self.directory.clone(), self.settings.retain);
+            results.push(blocking(move || target.store_copy(&source, id, retain)).await);
+        }
+        // The command comes last, because it may move the file away.
+        results.push(self.run_copy_command(id).await);
+        let mut errors = results.into_iter().filter_map(Result::err);
+        let reported = errors.next();
+        errors.for_each(|error| error!(target: "agent", "{error}"));
+        reported.map_or(Ok(()), Err)
     }
 
     /// Runs the copy command, unless there is none or it has copied this backup. Dropping the future stops the command.
-    pub(super) async fn copy(&self, id: u64) -> Result<(), SnapshotAgentError> {
+    async fn run_copy_command(&self, id: u64) -> Result<(), SnapshotAgentError> {
         let command = self.settings.copy_command.as_ref();
         let Some(command) = command.filter(|_| !self.directory.is_copied(id)) else {
             return Ok(());

@@ -75,7 +75,7 @@ impl Daemon<'_> {
                         return Ok(Err(SnapshotAgentError::OtherDatacenter(name.to_owned())));
                     }
                 }
-                self.health.register(None).await.map(Ok)
+                self.health.register_standby().await.map(Ok)
             };
             match attempt.await {
                 Ok(result) => return result,

@@ -1,7 +1,8 @@
 //! The directory of backups. Other clusters and other programs may keep their files in it too.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Seek as _};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -9,21 +10,57 @@ use tempfile::NamedTempFile;
 use tracing::{debug, info, warn};
 use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
+use uwasa_platform_runtime::files::restrict;
 
 use super::SnapshotAgentError;
 use super::schedule::{self, file_name, id_of};
-use crate::backup::archive;
+use crate::backup::archive::{self, ArchiveError, HEAD_BYTES};
 use crate::cli::snapshot;
 use crate::storage;
 
 /// This file holds the name of the last backup that was copied, so that a restart does not forget a failed copy.
 const LAST_COPIED: &str = ".last-copied";
-/// So much of the beginning of a backup is enough to read its `meta.json`.
-const HEAD_BYTES: u64 = 256 << 10;
 
-/// The datacenter and the cluster ID in a backup's `meta.json`. Both are null in those of Consul and of 0.1.6.
-fn cluster(meta: &Value) -> [&Value; 2] {
-    [&meta["Datacenter"], &meta["ClusterID"]]
+/// The datacenter and the cluster ID in a backup's `meta.json`. Those of Consul and of 0.1.6 have none.
+fn cluster(meta: &Value) -> Option<(&str, &str)> {
+    meta["Datacenter"].as_str().zip(meta["ClusterID"].as_str())
+}
+
+/// Why a new backup is no replacement for an older file, which therefore is neither pruned nor counted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Exemption {
+    /// The file may be another user's backup, or one that is being copied here.
+    Unreadable,
+    /// Nothing tells a cluster without an ID from an empty one that has replaced it.
+    NoClusterId,
+    OtherCluster,
+    /// The new backup comes from a server that lags, or from a cluster that was rolled back.
+    NewerState,
+}
+
+impl Exemption {
+    /// Compares the `meta.json` of an older file with that of the new backup.
+    fn of(old: Option<&Value>, new: &Value) -> Option<Self> {
+        let Some(old) = old else { return Some(Self::Unreadable) };
+        if cluster(old).is_none() {
+            Some(Self::NoClusterId)
+        } else if cluster(old) != cluster(new) {
+            Some(Self::OtherCluster)
+        } else {
+            (old["Index"].as_u64() > new["Index"].as_u64()).then_some(Self::NewerState)
+        }
+    }
+
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Unreadable => "Snapshots whose cluster ID cannot be read are never pruned",
+            Self::NoClusterId => {
+                "Snapshots without a cluster ID, such as those of HashiCorp Consul's servers, are never pruned"
+            }
+            Self::OtherCluster => "Snapshots of another cluster ID are never pruned",
+            Self::NewerState => "Snapshots with a higher index than the new one are not pruned",
+        }
+    }
 }
 
 /// The path is absolute, so that the copy command may change its working directory.
@@ -69,15 +106,17 @@ impl Directory {
         may_stand_in: impl Fn(u64) -> bool,
         retain: usize,
     ) -> Result<u64, SnapshotAgentError> {
-        let meta = snapshot::verify(download.as_file())?.meta;
+        let contents = snapshot::verify(download.as_file())?;
+        let origin = contents.origin();
         let ids = self.ids().map_err(|error| self.error(error))?;
         let is_intact = |old: &u64| {
-            let contents = File::open(self.path(*old)).ok().map(|file| snapshot::verify(&file));
-            contents.is_some_and(|it| it.is_ok_and(|it| cluster(&it.meta) == cluster(&meta)))
+            let old =
+                File::open(self.path(*old)).ok().and_then(|file| snapshot::verify(&file).ok());
+            origin.is_some() && old.and_then(|it| it.origin()) == origin
         };
         let found = ids.iter().copied().filter(|old| may_stand_in(*old)).filter(is_intact).max();
         if let Some(found) = found {
-            info!(target: "agent", "The current interval already has snapshot {found}");
+            info!(target: "agent", "The current interval already has snapshot {found} in {}", self.0.display());
             return Ok(found);
         }
         // Unlike `snapshot save`, this never falls back to writing in place, which could leave a part under the final name.
@@ -87,28 +126,60 @@ impl Directory {
             storage::sync_dir(&self.0).map_err(io::Error::other)
         };
         install().map_err(|error| self.error(error))?;
-        info!(target: "agent", "Saved snapshot {id}");
+        info!(target: "agent", "Saved snapshot {id} in {}", self.0.display());
         if retain > 0 {
-            self.prune(ids, id, &meta, retain);
+            self.prune(ids, id, &contents.meta, retain);
         }
         Ok(id)
     }
 
+    /// Stores a copy of the backup `id` of another directory, unless this one has it already, and prunes.
+    pub(super) fn store_copy(
+        &self,
+        source: &Self,
+        id: u64,
+        retain: usize,
+    ) -> Result<(), SnapshotAgentError> {
+        let mut original = File::open(source.path(id)).map_err(|error| source.error(error))?;
+        let mut copy = || {
+            let mut file = snapshot::spool(&self.path(id))?;
+            restrict(file.path(), 0o600)?;
+            io::copy(&mut original, file.as_file_mut())?;
+            file.rewind().map(|()| file)
+        };
+        let file = copy().map_err(|error| self.error(error))?;
+        self.store(file, id, |old| old == id, retain).map(drop)
+    }
+
+    fn meta(&self, id: u64) -> Option<Value> {
+        archive::read_meta(File::open(self.path(id)).ok()?.take(HEAD_BYTES)).ok()
+    }
+
+    fn is_intact(&self, id: u64) -> bool {
+        let path = self.path(id);
+        let file = File::open(&path).map_err(ArchiveError::from);
+        let verified = file.and_then(archive::verify_checksums);
+        if let Err(error) = &verified {
+            warn!(target: "agent", "{} is damaged, and does not count as a retained snapshot: {error}", path.display());
+        }
+        verified.is_ok()
+    }
+
     /// Prunes among `ids`, now that the backup `newest` with this `meta.json` is stored.
     fn prune(&self, mut ids: Vec<u64>, newest: u64, meta: &Value, retain: usize) {
-        let all = ids.len();
-        // A file that cannot be read may be another user's backup. One that is read but is no archive is nobody's.
-        ids.retain(|id| {
-            let mut head = Vec::new();
-            let file = File::open(self.path(*id));
-            file.and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head)).is_ok()
-                && archive::read_meta(&*head).ok().is_none_or(|old| cluster(&old) == cluster(meta))
-        });
-        if ids.len() < all {
-            let (others, path) = (all - ids.len(), self.0.display());
-            warn!(target: "agent", "Snapshots of another cluster ID or user are never pruned, and {path} has {others}: delete them when no cluster needs them");
+        let mut exempt = BTreeMap::new();
+        if cluster(meta).is_none() {
+            exempt.insert(Exemption::NoClusterId, 1_usize);
         }
-        for id in schedule::expired(ids, newest, retain) {
+        ids.retain(|id| {
+            let Some(why) = Exemption::of(self.meta(*id).as_ref(), meta) else { return true };
+            *exempt.entry(why).or_default() += 1;
+            false
+        });
+        for (why, count) in exempt {
+            warn!(target: "agent", "{}, and {} has {count}: delete them when no cluster needs them", why.text(), self.0.display());
+        }
+        for id in schedule::expired(ids, newest, retain, |id| self.is_intact(id)) {
             let path = self.path(id);
             match fs::remove_file(&path) {
                 Ok(()) => debug!(target: "agent", "Pruned snapshot {id}"),

@@ -23,7 +23,7 @@ pub(in crate::cli) enum SnapshotAgentError {
     Unsupported { flag: String, reason: &'static str },
     #[error("Syslog setup failed: {0}")]
     Syslog(SyslogError),
-    #[error("Cannot use {} for snapshots: {}; check -local-path", path.display(), os_text(error))]
+    #[error("Cannot use {} for snapshots: {}; check -local-path or local_storage.path", path.display(), os_text(error))]
     Directory { path: PathBuf, error: io::Error },
     #[error(
         "A daemon saves only its agent's datacenter, not {0:?}: run it in that datacenter, or save once with -interval=0"

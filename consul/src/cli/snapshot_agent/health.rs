@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -11,12 +11,16 @@ use tokio::time::timeout;
 use tracing::warn;
 
 use super::backups::now;
-use super::schedule::is_overdue;
+use super::schedule::next_due;
 use super::settings::Settings;
 use crate::cli::api::{Api, ApiError, id_path};
+use crate::clock;
 
 const ALIVE: &str = "Consul Snapshot Agent Alive";
 const SAVING: &str = "Consul Snapshot Agent Saving Snapshots";
+/// The key in the service's metadata that says when the next backup must be complete. The catalog keeps a check's last status
+/// while the agent cannot write to it, so only a time lets the alert notice that. A check's output would reach it too late.
+const DUE: &str = "next_backup_due";
 /// Both checks have this TTL, whatever the interval is, so that a killed daemon soon stops reporting success.
 const TTL: &str = "30s";
 /// The time between reports, and the timeout of each.
@@ -29,17 +33,30 @@ pub(super) enum Saving {
     Failed(String),
 }
 
-impl Saving {
+/// What the agent is told about the backups.
+struct Report {
     /// The status and the output of the check [`SAVING`].
-    fn report(&self, now: u64, interval: u64) -> (&'static str, String) {
-        match self {
-            Self::First => ("warning", "The first backup is under way".to_owned()),
-            Self::Done { id, path } if is_overdue(*id, now, interval) => {
-                ("warning", format!("The backup after {} is still under way", path.display()))
+    status: &'static str,
+    output: String,
+    /// The value of [`DUE`].
+    due: Option<u64>,
+}
+
+impl Saving {
+    fn report(&self, now: u64, interval: u64) -> Report {
+        let (status, output, due) = match self {
+            Self::First => ("warning", "The first backup is under way".to_owned(), None),
+            Self::Done { id, path } => {
+                let (due, path) = (next_due(*id, interval), path.display());
+                if now < due {
+                    ("passing", format!("Saved {path}"), Some(due))
+                } else {
+                    ("warning", format!("The backup after {path} is still under way"), Some(due))
+                }
             }
-            Self::Done { path, .. } => ("passing", format!("Saved {}", path.display())),
-            Self::Failed(error) => ("critical", error.clone()),
-        }
+            Self::Failed(error) => ("critical", error.clone(), None),
+        };
+        Report { status, output, due }
     }
 }
 
@@ -62,16 +79,23 @@ impl<'a> Health<'a> {
         format!("{}:{suffix}", self.id)
     }
 
-    /// Registers the service with the checks of a standby, or with those of the lock's holder.
-    pub(super) async fn register(&self, saving_status: Option<&str>) -> Result<(), ApiError> {
+    /// Registers the service with the check of a standby.
+    pub(super) async fn register_standby(&self) -> Result<(), ApiError> {
+        self.register(None).await
+    }
+
+    async fn register(&self, saving: Option<&Report>) -> Result<(), ApiError> {
         let check = |suffix, name, status| json!({"CheckID": self.check_id(suffix), "Name": name, "TTL": TTL, "Status": status});
         let mut checks = vec![check("alive", ALIVE, "passing")];
         if self.settings.deregister_after > 0 {
             checks[0]["DeregisterCriticalServiceAfter"] =
                 format!("{}ns", self.settings.deregister_after).into();
         }
-        checks.extend(saving_status.map(|status| check("saving", SAVING, status)));
-        let service = json!({"ID": self.id, "Name": self.settings.service, "Checks": checks});
+        checks.extend(saving.map(|it| check("saving", SAVING, it.status)));
+        let mut service = json!({"ID": self.id, "Name": self.settings.service, "Checks": checks});
+        if let Some(due) = saving.and_then(|it| it.due) {
+            service["Meta"] = json!({DUE: clock::rfc3339(UNIX_EPOCH + Duration::from_nanos(due))});
+        }
         let params = [("replace-existing-checks", "true")];
         let body = service.to_string().into();
         self.api.request("PUT", "/v1/agent/service/register", &params, body).await.map(drop)
@@ -86,24 +110,26 @@ impl<'a> Health<'a> {
     /// Reports both checks regularly, and at once when [`Self::saving`] changes.
     pub(super) async fn keep(&self) -> Infallible {
         let mut changes = self.saving.subscribe();
-        // Whether the agent has the second check. After a failure this is unknown: the agent may have lost the service.
-        let mut has_saving = Some(false);
+        // Whether the agent has the second check, and which due time. After a failure this is unknown: the agent may have lost
+        // the service.
+        let mut registered = Some((false, None));
         loop {
             let saving = changes
                 .borrow_and_update()
                 .as_ref()
                 .map(|it| it.report(now(), self.settings.interval));
+            let wanted = (saving.is_some(), saving.as_ref().and_then(|it| it.due));
             let report = async {
-                if has_saving != Some(saving.is_some()) {
-                    self.register(saving.as_ref().map(|it| it.0)).await?;
+                if registered != Some(wanted) {
+                    self.register(saving.as_ref()).await?;
                 }
-                if let Some((status, output)) = &saving {
+                if let Some(Report { status, output, .. }) = &saving {
                     self.update("saving", status, output).await?;
                 }
                 self.update("alive", "passing", "").await
             };
             let result = timeout(REPORT_INTERVAL, report).await;
-            has_saving = matches!(result, Ok(Ok(()))).then_some(saving.is_some());
+            registered = matches!(result, Ok(Ok(()))).then_some(wanted);
             match result {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => {
@@ -137,7 +163,7 @@ mod tests {
         let day = 86_400 * SECOND;
         let done = Saving::Done { id: day + SECOND, path: PathBuf::new() };
         let times = [0, 2 * day - 1, 2 * day + 299 * SECOND, 2 * day + 300 * SECOND];
-        let statuses = times.map(|now| done.report(now, day).0);
+        let statuses = times.map(|now| done.report(now, day).status);
         assert_eq!(statuses, ["passing", "passing", "passing", "warning"]);
     }
 }

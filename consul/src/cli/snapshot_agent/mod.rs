@@ -2,11 +2,13 @@
 
 mod backups;
 mod daemon;
+mod destinations;
 mod directory;
 mod error;
 mod health;
 mod schedule;
 mod settings;
+mod unsupported;
 
 use uwasa_agent::log::{Format, Log, Syslog};
 
@@ -16,7 +18,7 @@ use backups::Backups;
 use directory::Directory;
 pub(super) use error::SnapshotAgentError;
 use settings::Given;
-pub(super) use settings::refuse_unsupported_flags;
+pub(super) use unsupported::refuse_unsupported_flags;
 
 pub(super) const NAME: &str = "snapshot agent";
 
@@ -39,7 +41,12 @@ pub(super) fn run(call: &Call) -> CommandResult {
     let _logging = tracing::dispatcher::set_default(&dispatch);
 
     let directory = Directory::open(&settings.directory)?;
-    let backups = Backups { api: &source, settings: &settings, directory };
+    let further_directories = settings
+        .further_directories
+        .iter()
+        .map(|it| Directory::open(it))
+        .collect::<Result<_, _>>()?;
+    let backups = Backups { api: &source, settings: &settings, directory, further_directories };
     if settings.interval == 0 {
         let unused = ["lock-key", "max-failures", "service", "deregister-after"];
         call.warn_unused(&unused, "a single run takes no lock and registers no service");

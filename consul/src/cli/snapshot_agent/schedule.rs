@@ -31,18 +31,31 @@ pub(super) const fn rest_of_interval(now: u64, interval: u64) -> u64 {
     interval - now % interval
 }
 
-/// Whether the backup that follows `id` should have been complete by now.
-pub(super) const fn is_overdue(id: u64, now: u64, interval: u64) -> bool {
-    now.saturating_sub(GRACE_PERIOD) / interval > id / interval
+/// The time by which the backup that follows `id` should be complete.
+pub(super) const fn next_due(id: u64, interval: u64) -> u64 {
+    id.saturating_add(rest_of_interval(id, interval)).saturating_add(GRACE_PERIOD)
 }
 
-/// The backups to delete once `newest` is verified. Backups with a later ID, from a time when the clock was ahead, are
-/// neither deleted nor counted: otherwise they would push out every new one.
-pub(super) fn expired(mut saved: Vec<u64>, newest: u64, retain: usize) -> Vec<u64> {
-    let Some(kept) = retain.checked_sub(1) else { return Vec::new() };
+/// The backups to delete once `newest` is verified: those that are older than the `retain` newest intact ones. `is_intact`
+/// reads a whole file, so it is asked only about backups that stay, and only while its answer can expire another one.
+///
+/// Backups with a later ID, from a time when the clock was ahead, are neither deleted nor counted: otherwise they would push
+/// out every new one.
+pub(super) fn expired(
+    mut saved: Vec<u64>,
+    newest: u64,
+    retain: usize,
+    mut is_intact: impl FnMut(u64) -> bool,
+) -> Vec<u64> {
+    let Some(mut wanted) = retain.checked_sub(1) else { return Vec::new() };
     saved.retain(|id| *id < newest);
     saved.order();
-    saved.truncate(saved.len().saturating_sub(kept));
+    while wanted > 0 {
+        if saved.len() <= wanted {
+            return Vec::new();
+        }
+        wanted -= usize::from(saved.pop().is_some_and(&mut is_intact));
+    }
     saved
 }
 
@@ -71,13 +84,23 @@ mod tests {
     #[test]
     fn backups_from_the_future_do_not_push_out_new_ones() {
         let saved = vec![MIDNIGHT + 400 * DAY, 2, 1, MIDNIGHT + 401 * DAY, 3];
-        assert_eq!(expired(saved, MIDNIGHT, 2), [1, 2]);
+        assert_eq!(expired(saved, MIDNIGHT, 2, |_| true), [1, 2]);
     }
 
     #[test]
     fn pruning_keeps_the_newest_backups_and_zero_keeps_all() {
-        let pruned = [0, 1, 3, 4, 5].map(|retain| expired(vec![3, 1, 2], 4, retain));
+        let pruned = [0, 1, 3, 4, 5].map(|retain| expired(vec![3, 1, 2], 4, retain, |_| true));
         assert_eq!(pruned, [vec![], vec![1, 2, 3], vec![1], vec![], vec![]]);
+    }
+
+    #[test]
+    fn damaged_backups_do_not_count_and_expire_with_the_intact_ones() {
+        let pruned =
+            |damaged: &[u64]| expired(vec![1, 2, 3, 4, 5], 6, 3, |id| !damaged.contains(&id));
+        assert_eq!(pruned(&[1, 2]), [1, 2, 3]);
+        assert_eq!(pruned(&[4]), [1, 2]);
+        assert!(pruned(&[3, 4, 5]).is_empty());
+        assert!(pruned(&[1, 2, 3, 4, 5]).is_empty());
     }
 
     #[test]

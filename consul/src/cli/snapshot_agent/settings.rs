@@ -9,7 +9,7 @@ use uwasa_catalog::fields::Fields;
 use uwasa_core::duration;
 use uwasa_core::time::SECOND;
 
-use super::SnapshotAgentError;
+use super::{SnapshotAgentError, destinations, unsupported};
 use crate::cli::api::{Api, SetupError};
 use crate::cli::call::Call;
 use crate::cli::{session, warn};
@@ -52,32 +52,16 @@ const KEYS: [(&str, &str, &str, Type); 22] = [
     ("local_storage", "path", "local-path", Text),
 ];
 
-const NO_CLOUD: &str = "is not supported: save to -local-path, and upload with -copy-command";
-const NO_LOGIN: &str = "is not supported: run consul login, and name its token with -token-file";
-
-/// Consul's features that are refused: the prefix of their flags, their block, the key that switches them on, and the reason.
-/// Consul's sample configuration has all these blocks with that key empty.
-const UNSUPPORTED: [(&str, &str, &str, &str); 4] = [
-    ("aws-", "aws_storage", "s3_bucket", NO_CLOUD),
-    ("azure-blob-", "azure_blob_storage", "container_name", NO_CLOUD),
-    ("gcs-", "google_storage", "bucket", NO_CLOUD),
-    ("login-", "login", "auth_method", NO_LOGIN),
+/// The blocks that say where and how backups are saved. Beside `snapshot_agent` instead of inside it they would be skipped, and
+/// the backups would go to the working directory.
+const INNER_BLOCKS: [&str; 6] = [
+    "snapshot",
+    "backup_destinations",
+    "local_storage",
+    "aws_storage",
+    "azure_blob_storage",
+    "google_storage",
 ];
-
-/// Gives the reason for a flag of [`UNSUPPORTED`], which the parser would only call undefined.
-///
-/// # Errors
-/// The command line has such a flag.
-pub(in crate::cli) fn refuse_unsupported_flags(args: &[String]) -> Result<(), SnapshotAgentError> {
-    for arg in args.iter().filter(|arg| arg.starts_with('-')) {
-        // The value is left out, because it may be a secret.
-        let flag = arg.trim_start_matches('-').split('=').next().unwrap_or_default();
-        if let Some(&(.., reason)) = UNSUPPORTED.iter().find(|it| flag.starts_with(it.0)) {
-            return Err(SnapshotAgentError::Unsupported { flag: flag.to_owned(), reason });
-        }
-    }
-    Ok(())
-}
 
 /// Validated settings. Durations are in nanoseconds.
 pub(super) struct Settings {
@@ -85,6 +69,7 @@ pub(super) struct Settings {
     pub(super) interval: u64,
     pub(super) retain: usize,
     pub(super) directory: PathBuf,
+    pub(super) further_directories: Vec<PathBuf>,
     pub(super) copy_command: Option<String>,
     pub(super) lock_key: String,
     pub(super) max_failures: u32,
@@ -101,6 +86,8 @@ pub(super) struct Given {
     /// A switch that is on has the text `true`. An empty text counts as unset.
     texts: BTreeMap<&'static str, String>,
     numbers: BTreeMap<&'static str, i64>,
+    /// The directories under `backup_destinations`, of all files.
+    destinations: Vec<String>,
 }
 
 impl Given {
@@ -108,13 +95,18 @@ impl Given {
         let (mut given, mut warnings) = (Self::default(), Vec::new());
         let paths = call.merged_lists(&["config-file", "config-dir"]);
         let read = |fields: &mut Fields| given.merge_block(fields);
-        if !read_blocks(&paths, "snapshot_agent", &mut warnings, read)? && !paths.is_empty() {
+        if !read_blocks(&paths, "snapshot_agent", &INNER_BLOCKS, &mut warnings, read)?
+            && !paths.is_empty()
+        {
             return Err(SnapshotAgentError::NoBlock(paths.join(", ")));
         }
         warnings.iter().for_each(warn);
         if call.has("token-file") {
             // The client prefers a token to a token file, but a flag must override the block.
             given.texts.remove("token");
+        }
+        if !call.text("local-path").is_empty() {
+            given.destinations.clear();
         }
         for (_, _, flag, kind) in KEYS.into_iter().filter(|it| call.has(it.2)) {
             match kind {
@@ -132,17 +124,12 @@ impl Given {
             fields.inner(block, |fields| self.merge_keys(fields, block));
         }
         fields.take("license_path");
-        for (_, block, key, reason) in UNSUPPORTED {
-            fields.inner(block, |fields| {
-                if !fields.text_or_empty(key).is_empty() {
-                    fields.wrong(key, reason);
-                }
-                fields.take_rest();
-            });
-        }
-        if fields.take("backup_destinations").is_some() {
-            fields.wrong("backup_destinations", NO_CLOUD);
-        }
+        unsupported::refuse_login(fields);
+        unsupported::refuse_cloud_storage(fields);
+        fields.inner("backup_destinations", |fields| {
+            unsupported::refuse_cloud_storage(fields);
+            self.destinations.extend(destinations::directories(fields));
+        });
     }
 
     fn merge_keys(&mut self, fields: &mut Fields, block: &str) {
@@ -198,6 +185,8 @@ impl Given {
             ));
         }
         let is_interval = |it: &u64| *it == 0 || *it >= SECOND;
+        let listed = self.destinations.iter().map(String::as_str);
+        let mut directories = self.text("local-path").into_iter().chain(listed).map(PathBuf::from);
         Ok(Settings {
             interval: self.number(
                 "interval",
@@ -206,7 +195,8 @@ impl Given {
                 "use 1s or more, or 0 to save once",
             )?,
             retain: self.number("retain", 30, |_| true, "use 1 or more, or 0 to keep all")?,
-            directory: text("local-path", ".").into(),
+            directory: directories.next().unwrap_or_else(|| ".".into()),
+            further_directories: directories.collect(),
             copy_command: self.text("copy-command").map(str::to_owned),
             lock_key,
             max_failures: self.number("max-failures", 3, |it| *it > 0, "use 1 or more")?,

@@ -70,8 +70,8 @@ fn a_single_run_shares_its_configuration_with_the_agent_and_prunes_only_its_own_
     let (status, text) = command(&agent, &["validate", "conf"]);
     assert!(status == Some(0) && !text.contains("snapshot_agent"), "{text}");
 
-    write(&agent, &format!("saved/{OLD}"), "");
     write(&agent, "saved/consul-20270104.snap", "the operator's own");
+    assert_eq!(command(&agent, &["snapshot", "save", &format!("saved/{OLD}")]).0, Some(0));
     for _ in 0..2 {
         let (status, text) = once(&agent, &["-config-dir=conf", "-config-file=later.hcl"]);
         assert!(status == Some(0) && text.contains("Saved snapshot"), "{text}");
@@ -193,6 +193,128 @@ fn backups_of_another_cluster_are_neither_pruned_nor_taken_for_its_own() {
     assert!(names.len() == 2 && names[0] == theirs && names[1] != first, "{names:?}");
 }
 
+#[test]
+fn damaged_backups_do_not_push_out_an_intact_one() {
+    let agent = dev(&json!({}));
+    let save = || once(&agent, &["-local-path=a", "-retain=3"]).1;
+    let _ = [save(), save(), save()];
+    let first = files(&agent, "a");
+    let path = |at: usize| agent.dir.path().join("a").join(&first[at]);
+    let whole = fs::read(path(1)).unwrap();
+    fs::write(path(1), &whole[..whole.len() - 60]).unwrap();
+    fs::write(path(2), "").unwrap();
+    let log = save() + &save();
+    assert!(log.contains("is damaged") && log.contains("cluster ID cannot be read"), "{log}");
+    assert_eq!(files(&agent, "a")[..3], first);
+    save();
+    let names = files(&agent, "a");
+    assert!(names.len() == 4 && names[0] == first[2], "only the empty file is left: {names:?}");
+}
+
+/// Answers one request with `body`, and returns the flag that names its address.
+fn serve_once(body: Vec<u8>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let flag = format!("-http-addr={}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+        let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+        stream.write_all(&[head.into_bytes(), body].concat()).unwrap();
+    });
+    flag
+}
+
+#[test]
+fn backups_without_a_cluster_id_do_not_prune_each_other() {
+    let agent = Agent::new(&json!({}), true);
+    for count in 1..=2 {
+        let address = serve_once(include_bytes!("../../data/from-consul/shop.snap").to_vec());
+        let (status, text) = once(&agent, &[&address, "-local-path=a", "-retain=1"]);
+        assert!(status == Some(0) && text.contains("without a cluster ID"), "{text}");
+        assert!(text.contains(&format!("has {count}:")), "{text}");
+        assert_eq!(files(&agent, "a").len(), count);
+    }
+}
+
+#[test]
+fn the_backup_of_a_lagging_server_does_not_push_out_a_newer_state() {
+    let agent = dev(&json!({}));
+    assert_eq!(command(&agent, &["snapshot", "save", "lagging"]).0, Some(0));
+    agent.write("/v1/kv/later", "data");
+    let flags = ["-local-path=a", "-retain=1"];
+    assert_eq!(once(&agent, &flags).0, Some(0));
+    let address = serve_once(fs::read(agent.dir.path().join("lagging")).unwrap());
+    let (_, text) = once(&agent, &[&[&*address], &flags[..]].concat());
+    assert!(text.contains("a higher index") && files(&agent, "a").len() == 2, "{text}");
+    assert_eq!((once(&agent, &flags).0, files(&agent, "a").len()), (Some(0), 1));
+}
+
+#[test]
+fn every_directory_of_backup_destinations_gets_the_backups_unless_a_flag_names_one() {
+    let agent = dev(&json!({}));
+    let destinations = json!({
+        "local_storage": [{"path": "a"}], "aws_storage": [{"s3_bucket": ""}, {"s3_region": ""}], "google_storage": [],
+    });
+    let block = json!({"snapshot": {"retain": 1}, "backup_destinations": destinations});
+    write(&agent, "conf/1.json", &json!({"snapshot_agent": block}).to_string());
+    let blocks = r#"local_storage { path = "b" } local_storage { path = "c" } local_storage { path = "./a" }"#;
+    write(
+        &agent,
+        "conf/2.hcl",
+        &format!("snapshot_agent {{ backup_destinations {{ {blocks} }} }}"),
+    );
+    for _ in 0..2 {
+        let (status, text) = once(&agent, &["-config-dir=conf"]);
+        assert_eq!(status, Some(0), "{text}");
+    }
+    let saved = files(&agent, "a");
+    assert_eq!(saved.len(), 1);
+    assert_eq!(once(&agent, &["-config-dir=conf", "-local-path=d"]).0, Some(0));
+    assert_eq!(files(&agent, "d").len(), 1);
+    for directory in ["a", "b", "c"] {
+        assert_eq!(files(&agent, directory), saved, "{directory}");
+    }
+}
+
+#[test]
+fn a_lost_directory_fails_the_backup_but_not_its_other_copies() {
+    let agent = dev(&json!({}));
+    let paths = ["a", "b", "c"].map(|path| json!({"path": path}));
+    let block = json!({"backup_destinations": {"local_storage": paths}});
+    write(&agent, "backups.json", &json!({"snapshot_agent": block}).to_string());
+    let holder = start(&agent, "", &[ENDLESS, "-local-path=other"]);
+    holder.wait_for_stdout("Saved snapshot");
+    let daemon = start(&agent, "", &[ENDLESS, "-config-file=backups.json", "-copy-command=true"]);
+    daemon.wait_for_stdout("Waiting to obtain leadership");
+    fs::remove_dir(agent.dir.path().join("b")).unwrap();
+    stop(&holder);
+    daemon.wait_for_stdout("Copied snapshot");
+    wait_for("the check is critical", || checks(&agent, SAVING, "critical") == 1);
+    assert_eq!(files(&agent, "c"), files(&agent, "a"));
+}
+
+/// The alert compares this time with its clock, because a check stays passing in the catalog while its agent cannot write there.
+#[test]
+fn the_service_says_when_the_next_backup_is_due() {
+    let agent = dev(&json!({}));
+    let due = || {
+        let all = agent.get("/v1/health/service/consul-snapshot?passing");
+        all[0]["Service"]["Meta"]["next_backup_due"].as_str().map(str::to_owned)
+    };
+    let daemon = start(&agent, "", &[ENDLESS]);
+    wait_for("it is 5 minutes into the next interval", || {
+        due().as_deref() == Some("2198-02-27T08:05:00Z")
+    });
+    stop(&daemon);
+    wait_for("the service is gone", || due().is_none());
+    let _daemon = start(&agent, "", &["-interval=1s"]);
+    let mut seen = std::collections::BTreeSet::new();
+    wait_for("each backup moves the time", || {
+        seen.extend(due());
+        seen.len() > 1
+    });
+}
+
 /// After the clock has been set back, the coming intervals have backups already.
 #[test]
 fn backups_from_before_a_clock_step_do_not_replace_new_ones() {
@@ -257,16 +379,32 @@ fn a_lost_lock_stops_the_copy_command() {
 fn a_download_that_fails_verification_is_not_kept_and_prunes_nothing() {
     let agent = Agent::new(&json!({}), true);
     write(&agent, &format!("saved/{OLD}"), "");
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("-http-addr={}", listener.local_addr().unwrap());
-    std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
-        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\ngarbage").unwrap();
-    });
+    let address = serve_once(b"garbage".to_vec());
     let (status, text) = once(&agent, &[&address, "-local-path=saved", "-retain=1"]);
     assert!(status == Some(1) && text.contains("Error verifying snapshot"), "{text}");
     assert_eq!(files(&agent, "saved"), [OLD]);
+}
+
+#[test]
+fn a_destination_that_is_misspelled_misplaced_or_unsupported_is_not_skipped() {
+    let agent = Agent::new(&json!({}), true);
+    for (block, message) in [
+        (r#"local_path = "a""#, "invalid config key snapshot_agent.local_path"),
+        (r#"aws_storage { bucket = "b" }"#, "invalid config key snapshot_agent.aws_storage.bucket"),
+        (r#"login { method = "k8s" }"#, "invalid config key snapshot_agent.login.method"),
+        (r#"backup_destinations { nfs { path = "a" } }"#, "backup_destinations.nfs"),
+        (r#"backup_destinations { local_storage = [{}, { dir = "a" }] }"#, "local_storage.dir"),
+        (r#"backup_destinations { local_storage = ["a"] }"#, "expected an object"),
+        (
+            r#"backup_destinations { google_storage { bucket = "b" } google_storage { bucket = "" } }"#,
+            "upload with -copy-command",
+        ),
+        (r#"} local_storage { path = "a""#, "belongs inside the block snapshot_agent"),
+    ] {
+        write(&agent, "backups.hcl", &format!("snapshot_agent {{ {block} }}"));
+        let (status, text) = once(&agent, &["-config-file=backups.hcl"]);
+        assert!(status == Some(1) && text.contains(message), "{block}: {text}");
+    }
 }
 
 #[test]
