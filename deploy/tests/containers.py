@@ -242,7 +242,7 @@ def test_the_command_gets_the_terminal() -> None:
 
 
 def test_port_53_needs_the_variable() -> None:
-    flags = ["-server", "-client=0.0.0.0", "-dns-port=53"]
+    flags = ["-server", "-bootstrap-expect=1", "-client=0.0.0.0", "-dns-port=53"]
     refused = Container().start(["agent", *flags])
     assert refused.wait() == 1 and "permission denied" in refused.log.read_text().lower()
     for args in (["agent", *flags], flags):
@@ -260,7 +260,7 @@ def test_variables_and_users() -> None:
     assert refused.wait() == 1 and "numeric id" in refused.log.read_text()
     for user, env, owner in (("", moved, 100), ("", own, 1234), ("", {"CONSUL_DISABLE_PERM_MGMT": "1"}, 0), ("100:1000", {}, 100)):
         common = {"CONSUL_CLIENT_INTERFACE": "eth0", "CONSUL_LOCAL_CONFIG": '{"node_name": "named"}'}
-        agent = Container(user=user).start(["agent", "-server"], env | common)
+        agent = Container(user=user).start(["agent", "-server", "-bootstrap-expect=1"], env | common)
         until("it answers", lambda it=agent: "named" in it.run("/bin/consul", "members", f"-http-addr={it.ip}:8500").stdout)
         home = agent.root if env == moved else agent.root / "consul"
         assert (home / "data/node-id").stat().st_uid == (home / "config/local.json").stat().st_uid == owner

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use uwasa_core::time::{Instant, SECOND};
 
+use super::bootstrap_warning::WAITS_TO_BE_ADDED;
 use super::{Output, Server, Stage, StartError};
 use crate::entry::ServerId;
 use crate::mutant::Mutant;
@@ -22,6 +23,14 @@ pub(super) fn log_failure(done: Result<(), StartError>) {
 }
 
 impl Server {
+    pub(super) fn begin_without_cluster(&self) -> Result<(), StartError> {
+        // Nothing will happen until an operator acts, so the log does not wait for the first reminder.
+        if self.settings.expect == 0 && !self.settings.has_seeds {
+            tracing::warn!(target: "agent", "{WAITS_TO_BE_ADDED}");
+        }
+        self.save_identity()
+    }
+
     pub(super) fn on_bootstrap(&mut self, from: ServerId, message: BootstrapMessage, now: Instant) {
         let must_wait = self.must_wait();
         match &mut self.stage {

@@ -8,6 +8,10 @@ use crate::replica::bootstrap::Bootstrap;
 const FIRST_WARNING: u64 = 10 * SECOND;
 const REPEAT_INTERVAL: u64 = 600 * SECOND;
 
+/// Why a server without data and without `bootstrap_expect` does nothing.
+pub(super) const WAITS_TO_BE_ADDED: &str = "this server has no data, and waits to be added to a cluster. Name a running server in \
+    retry_join or `consul join`. To bootstrap a new cluster with this server alone, start it with -bootstrap-expect=1";
+
 /// Says when to warn of a condition that lasts.
 #[derive(Default)]
 pub(super) struct Reminder {
@@ -44,9 +48,7 @@ impl BootstrapWarning {
         }
         self.few.is_due(count.is_some(), now).then_some(())?;
         Some(match count? {
-            (_, 0) => "it has no data, and has found no cluster. Name a running server in retry_join, or set bootstrap_expect to begin \
-                       a new cluster"
-                .to_owned(),
+            (_, 0) => WAITS_TO_BE_ADDED.to_owned(),
             (met, expect) => format!(
                 "no cluster is bootstrapped: bootstrap_expect is {expect}, and only {met} of the servers with that value have met. \
                  Start the others, and check retry_join and bootstrap_expect on each"

@@ -169,7 +169,7 @@ impl Server {
             outputs: Vec::new(),
         };
         match identity.cluster {
-            None => server.save_identity()?,
+            None => server.begin_without_cluster()?,
             Some(_) if is_moved => server.begin_moved(identity, owner, past, now),
             Some(cluster) => server.resume(cluster, past, now)?,
         }

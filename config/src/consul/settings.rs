@@ -119,13 +119,8 @@ impl AddressConfig {
 
 impl AgentConfig {
     /// How many servers bootstrap the cluster together; 0: this server waits to be added to one.
-    pub fn servers_expected(&self, gossip: &GossipConfig) -> usize {
-        // Without `bootstrap_expect` and join addresses, a server bootstraps alone.
-        let has_seeds = !gossip.start_join.is_empty() || !gossip.retry_join.is_empty();
-        if self.bootstrap || self.bootstrap_expect == 0 && !has_seeds {
-            return 1;
-        }
-        self.bootstrap_expect
+    pub fn servers_expected(&self) -> usize {
+        if self.bootstrap { 1 } else { self.bootstrap_expect }
     }
 }
 

@@ -109,7 +109,7 @@ impl Config {
 
     /// How many servers bootstrap the cluster together; 0: this server waits to be added to one.
     pub(crate) fn servers_expected(&self) -> usize {
-        if self.dev { 1 } else { self.agent.servers_expected(&self.gossip) }
+        if self.dev { 1 } else { self.agent.servers_expected() }
     }
 
     /// Whether the agent exits if it has no WAN pool. Earlier releases skipped `provider=`, and their files must still start.

@@ -28,7 +28,11 @@ impl Requests<'_> {
                 Err(NotReady::AmongConsul)
             }
             (_, Some(names)) => Err(NotReady::Succeeded(names)),
-            (Some(server), None) => check_readiness(&self.shared.view, server.expect, &is_up),
+            (Some(server), None) => {
+                // A server with neither `bootstrap_expect` nor a join list may be meant to stay alone.
+                let expect = server.expect.max(usize::from(!server.has_seeds));
+                check_readiness(&self.shared.view, expect, &is_up)
+            }
         };
         let reason = verdict.as_ref().err().map(ToString::to_string).unwrap_or_default();
         let waiting = Vec::from_iter(self.shared.waiting_servers());

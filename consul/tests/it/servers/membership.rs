@@ -156,6 +156,26 @@ fn a_single_server_grows_into_three_with_all_it_has() {
 }
 
 #[test]
+fn a_server_without_bootstrap_expect_waits_to_be_added_unless_it_has_data() {
+    let mut cluster = Cluster::prepared(2, 0);
+    cluster.set_retry_join(0);
+    let [old, new] = &mut cluster.agents[..] else { panic!("two servers") };
+    old.config["bootstrap_expect"] = json!(1);
+    let keys = some_keys(old.start().ready(), "old/");
+    old.stop(Signal::SIGTERM);
+    for server in [&mut *old, &mut *new] {
+        server.config["bootstrap_expect"] = json!(0);
+        server.start();
+    }
+    wait_for("the single server is ready", || old.try_get("/v1/status/ready"));
+    assert_eq!(wait_for("an answer", || new.try_get("/v1/status/leader")), "");
+    wait_for("the flag", || new.log().contains("-bootstrap-expect=1").then_some(()));
+    assert!(!old.log().contains("-bootstrap-expect=1"), "{}", old.log());
+    run(new, &["join", &old.ip.to_string()]);
+    wait_for_local_keys(new, "old/", &keys);
+}
+
+#[test]
 fn a_data_directory_of_format_1_grows_into_three_servers() {
     let mut cluster = Cluster::prepared(3, 0);
     let first = &mut cluster.agents[0];
