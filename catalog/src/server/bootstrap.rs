@@ -40,7 +40,7 @@ impl Server {
                 let step = bootstrap.receive(from, message);
                 self.execute_step(step, now);
             }
-            Stage::Running(_) | Stage::Moved(_) => {
+            Stage::Running(_) | Stage::Moved(_) | Stage::Damaged(_) => {
                 // A bootstrapped server accepts only its own cluster id.
                 let BootstrapMessage::Promise(plan) = message else { return };
                 let is_own = self.cluster == Some(plan.cluster);

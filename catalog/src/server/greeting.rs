@@ -78,7 +78,7 @@ impl Server {
 
     /// See [`Hello::is_empty`].
     pub(super) fn is_empty(&self) -> bool {
-        self.replica().is_some_and(|it| it.store().index() == 0)
+        self.damaged().is_some() || self.replica().is_some_and(|it| it.store().index() == 0)
     }
 
     /// Outputs this server's greeting.
@@ -88,7 +88,8 @@ impl Server {
             name: self.settings.peer.name.clone(),
             node_id: self.settings.peer.node_id.clone(),
             cluster: self.cluster,
-            expect: self.settings.expect,
+            // Empty servers must not count a damaged one toward their bootstrap.
+            expect: if self.damaged().is_some() { 0 } else { self.settings.expect },
             level: LEVEL,
             stored_id: if let Stage::Moved(moved) = &self.stage {
                 Some(moved.identity.id)

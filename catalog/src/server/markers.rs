@@ -1,12 +1,15 @@
 //! The files by which an operator overrides a safety rule. Each is void once its reason is gone.
 //!
-//! A server that starts with `server/recover` first runs as usual, and recovers only if it finds no quorum.
+//! A server that starts with `server/recover` first runs as usual, and recovers only if it finds no quorum. One with damaged files
+//! cannot run as usual: see [`super::damaged`].
+
+use std::sync::Arc;
 
 use uwasa_core::time::Instant;
 
 use super::{Server, Stage, StartError, moved};
 use crate::mutant::Mutant;
-use crate::storage::{DIR, MOVED, RECOVER, Writer};
+use crate::storage::{self, DIR, Files, MOVED, RECOVER, Writer};
 
 /// For so many election timeouts a recovery looks for the other voters. A leader that has lost its quorum steps down sooner.
 const GRACE_TIMEOUTS: u32 = 3;
@@ -24,11 +27,8 @@ pub(super) struct Markers {
 }
 
 impl Markers {
-    pub(super) fn new(writer: Option<&Writer>) -> Self {
-        Self {
-            is_recovering: writer.is_some_and(|it| it.files().exists(RECOVER)),
-            ..Self::default()
-        }
+    pub(super) fn new(files: Option<&dyn Files>) -> Self {
+        Self { is_recovering: files.is_some_and(|it| it.exists(RECOVER)), ..Self::default() }
     }
 }
 
@@ -41,26 +41,32 @@ enum Obstacle {
     Ungreeted(String),
     #[error("a quorum of the voters runs")]
     Quorum,
+    #[error("its own files are damaged, and {0} runs with data")]
+    Survivor(String),
 }
 
 impl Server {
+    /// The data directory, also if it is too damaged to be opened.
+    fn files(&self) -> Option<&dyn Files> {
+        self.damaged().map(|it| &*it.files).or(self.disk.writer.as_ref().map(Writer::files))
+    }
+
     pub(super) fn poll_markers(&mut self, now: Instant) -> Result<(), StartError> {
-        let has_leader = self.view.status.leader.is_some();
+        let has_leader =
+            self.view.status.leader.is_some() || self.damaged().is_some_and(|it| it.has_leader);
         let is_news = std::mem::replace(&mut self.markers.had_leader, has_leader) != has_leader;
-        let Some(writer) =
-            self.disk.writer.as_ref().filter(|_| is_news || now >= self.markers.next)
-        else {
+        let Some(files) = self.files().filter(|_| is_news || now >= self.markers.next) else {
             return Ok(());
         };
+        let is_asked = files.exists(RECOVER) && !self.settings.mutant.is(Mutant::RecoverStaysArmed);
+        let (is_move_confirmed, data_dir) = (files.exists(MOVED), files.path(""));
         self.markers.next = now + self.settings.election / 2;
-        if !matches!(self.stage, Stage::Moved(_)) && writer.files().exists(MOVED) {
+        if !matches!(self.stage, Stage::Moved(_)) && is_move_confirmed {
             self.void_marker(MOVED, "this server does not wait");
         }
         if self.markers.has_begun {
             return self.recover(now);
         }
-        let is_asked =
-            writer.files().exists(RECOVER) && !self.settings.mutant.is(Mutant::RecoverStaysArmed);
         let was_recovering = self.markers.is_recovering;
         self.markers.is_recovering &= is_asked && !has_leader;
         let obstacle = self.markers.is_recovering.then(|| self.recovery_obstacle());
@@ -70,7 +76,7 @@ impl Server {
             .markers
             .since
             .is_some_and(|it| it + self.settings.election * GRACE_TIMEOUTS <= now);
-        let reason = obstacle.flatten().map(|it| format!("it does not recover while {it}. Stop the other servers, or run: consul operator raft recover -cancel {}", writer.files().path("").display()));
+        let reason = obstacle.flatten().map(|it| format!("it does not recover while {it}. Stop the other servers, or run: consul operator raft recover -cancel {}", data_dir.display()));
         if was_recovering
             && self.announce_wait(reason.as_deref())
             && let Some(reason) = reason
@@ -90,7 +96,11 @@ impl Server {
     fn recovery_obstacle(&self) -> Option<Obstacle> {
         let (servers, ungreeted) = (&self.view.status.servers, self.roster.ungreeted());
         let runs = |id: &_| self.roster.peers().any(|it| it.stored_id.unwrap_or(it.id) == *id);
-        if servers.voters().filter(runs).count() > servers.voters().count() / 2 {
+        // A damaged log may have lost changes of the voters, so any server with data may belong to a quorum.
+        let survivor = self.roster.peers().find(|it| it.cluster.is_some() && !it.is_empty);
+        if let Some(survivor) = survivor.filter(|_| self.damaged().is_some()) {
+            Some(Obstacle::Survivor(survivor.name.clone()))
+        } else if servers.voters().filter(runs).count() > servers.voters().count() / 2 {
             Some(Obstacle::Quorum)
         } else if !ungreeted.is_empty() {
             Some(Obstacle::Ungreeted(ungreeted.join(", ")))
@@ -100,13 +110,13 @@ impl Server {
     }
 
     fn recover(&mut self, now: Instant) -> Result<(), StartError> {
-        let Some(writer) = self.disk.writer.as_ref().filter(|it| it.is_idle()) else {
+        let damaged = self.damaged().map(|it| Arc::clone(&it.files));
+        let Some(files) = damaged.or_else(|| self.disk.writer.as_ref()?.idle_files()) else {
             return Ok(());
         };
         self.markers.has_begun = true;
-        let owner = moved::present_owner(&self.settings, Some(writer));
-        let files = writer.recover(&self.settings.peer, &mut self.rng)?;
-        writer.edit_identity(|it| it.owner = Some(owner))?;
+        let owner = moved::present_owner(&self.settings, Some(&*files));
+        storage::recover_in_place(&*files, &self.settings.peer, owner, &mut self.rng)?;
         self.reopen(files, now)?;
         (self.markers, self.new_owner) = Default::default();
         Ok(())
@@ -119,8 +129,7 @@ impl Server {
 
     /// Neither a later start nor a copy of the directory may find it.
     pub(super) fn remove_marker(&self, name: &str) {
-        let files = self.disk.writer.as_ref().map(|writer| writer.files());
-        if let Some(files) = files.filter(|files| files.exists(name))
+        if let Some(files) = self.files().filter(|files| files.exists(name))
             && let Err(error) = files.remove(name).and_then(|()| files.sync(DIR))
         {
             tracing::warn!(target: "agent", "cannot remove {}: {}", files.path(name).display(), files.describe(&error));

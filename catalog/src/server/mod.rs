@@ -5,6 +5,7 @@
 
 mod bootstrap;
 mod bootstrap_warning;
+mod damaged;
 mod disk;
 mod error;
 mod greeting;
@@ -48,12 +49,14 @@ use crate::storage::{self, Files, Lane};
 use crate::store::restore::Step;
 use bootstrap::log_failure;
 use bootstrap_warning::BootstrapWarning;
+use damaged::Damaged;
 use disk::Disk;
 use moved::Moved;
 use roster::Roster;
 
 enum Stage {
     Bootstrapping(Box<Bootstrap>),
+    Damaged(Box<Damaged>),
     Moved(Box<Moved>),
     Running(Box<Replica>),
 }
@@ -122,15 +125,16 @@ impl Server {
         *bytes = (settings.memory / 16).min(*bytes);
         let pruning = pruning::Pruning::new(&settings, &mut files, now);
         let Settings { peer, compaction, mutant, .. } = &settings;
-        let (writer, past, mut identity) = match files {
-            Some(files) => {
-                let (writer, past, identity) =
-                    storage::open(files, peer, *compaction, *mutant, &mut rng)?;
-                (Some(writer), past, identity)
-            }
+        let open = |it| storage::open(it, peer, *compaction, *mutant, &mut rng);
+        let (opened, damaged) = match files.clone().map(open).transpose() {
+            Ok(opened) => (opened, None),
+            Err(error) => (None, Some(Damaged::if_recovering(files.clone(), error)?)),
+        };
+        let (writer, past, mut identity) = match opened {
+            Some((writer, past, identity)) => (Some(writer), past, identity),
             None => (None, RecoveredState::new(None), storage::new_identity(&mut rng)),
         };
-        let owner = moved::present_owner(&settings, writer.as_ref());
+        let owner = moved::present_owner(&settings, files.as_deref());
         let is_moved =
             moved::is_moved(&identity, &past, &owner) && !mutant.is(Mutant::ClonedServerDisk);
         if is_moved && past.is_empty() && identity.promised().is_none() {
@@ -146,7 +150,7 @@ impl Server {
             id: identity.id,
             cluster: identity.cluster,
             stage: Stage::Bootstrapping(Box::new(bootstrap)),
-            markers: markers::Markers::new(writer.as_ref()),
+            markers: markers::Markers::new(files.as_deref()),
             disk: Disk::new(writer),
             pruning,
             roster: Roster::default(),
@@ -168,10 +172,11 @@ impl Server {
             rng,
             outputs: Vec::new(),
         };
-        match identity.cluster {
-            None => server.begin_without_cluster()?,
-            Some(_) if is_moved => server.begin_moved(identity, owner, past, now),
-            Some(cluster) => server.resume(cluster, past, now)?,
+        match (damaged, identity.cluster) {
+            (Some(damaged), _) => server.begin_damaged(damaged),
+            (None, None) => server.begin_without_cluster()?,
+            (None, Some(_)) if is_moved => server.begin_moved(identity, owner, past, now),
+            (None, Some(cluster)) => server.resume(cluster, past, now)?,
         }
         server.handle_all([], now);
         server.run_wal_writes(now);
@@ -218,7 +223,7 @@ impl Server {
     #[must_use]
     pub fn replica(&self) -> Option<&Replica> {
         match &self.stage {
-            Stage::Bootstrapping(_) | Stage::Moved(_) => None,
+            Stage::Bootstrapping(_) | Stage::Damaged(_) | Stage::Moved(_) => None,
             Stage::Running(replica) => Some(replica),
         }
     }
@@ -244,6 +249,7 @@ impl Server {
         let recovery = self.markers.is_recovering.then_some(self.markers.next);
         let own = match &self.stage {
             _ if self.markers.has_begun => return recovery,
+            Stage::Damaged(_) => return recovery,
             Stage::Moved(_) if recovery.is_some() => None,
             Stage::Bootstrapping(bootstrap) => Some(bootstrap.deadline()),
             Stage::Moved(moved) => Some(moved.next),
@@ -286,6 +292,9 @@ impl Server {
         log_failure(self.poll_markers(now));
         if self.markers.has_begun {
             return;
+        }
+        if self.damaged().is_some() {
+            return self.report_damage();
         }
         self.outputs.extend(self.pruning.poll(now).map(Output::Disk));
         self.poll_bootstrap(now);
@@ -383,6 +392,9 @@ impl Server {
     fn on_raft(&mut self, from: ServerId, bytes: Bytes, now: Instant) {
         if self.disk.is_overloaded() || self.rejoin.is_setting_aside || self.markers.has_begun {
             return;
+        }
+        if let Stage::Damaged(damaged) = &mut self.stage {
+            return damaged.on_frame(self.cluster, &bytes);
         }
         if let Some(payload) = state_check::payload(self.cluster, &bytes) {
             return self.on_state_check(from, payload);

@@ -48,12 +48,12 @@ pub(super) struct Moved {
     pub(super) next: Instant,
 }
 
-pub(super) fn present_owner(settings: &Settings, writer: Option<&storage::Writer>) -> Owner {
+pub(super) fn present_owner(settings: &Settings, files: Option<&dyn storage::Files>) -> Owner {
     Owner {
         name: settings.peer.name.clone(),
         node_id: settings.peer.node_id.clone(),
         address: settings.address.clone(),
-        directory: writer.map_or(0, |it| it.files().directory_id(storage::DIR)),
+        directory: files.map_or(0, |it| it.directory_id(storage::DIR)),
     }
 }
 
@@ -342,7 +342,7 @@ impl Server {
             {
                 Some((it.store().index(), it.last().index))
             }
-            Stage::Running(_) | Stage::Bootstrapping(_) => None,
+            Stage::Running(_) | Stage::Bootstrapping(_) | Stage::Damaged(_) => None,
         }
     }
 

@@ -116,7 +116,7 @@ impl Server {
             Stage::Running(replica) => {
                 successor.cluster.into_iter().for_each(|it| replica.set_cluster(it))
             }
-            Stage::Bootstrapping(_) => {}
+            Stage::Bootstrapping(_) | Stage::Damaged(_) => {}
         }
         (self.cluster, self.successions) = (successor.cluster, successor.successions.clone());
         self.announce();

@@ -11,7 +11,7 @@ use super::{Compaction, StorageError, Writer};
 use crate::entry::{self, Peer};
 use crate::mutant::{Mutant, Planted};
 use crate::raft::{LogId, RecoveredState};
-use crate::replica::bootstrap::{Identity, Succession};
+use crate::replica::bootstrap::{Identity, Owner, Succession};
 
 pub(super) const IDENTITY: &str = "server/identity";
 /// An operator creates this file in the data directory to declare the other servers permanently lost.
@@ -30,7 +30,8 @@ pub(crate) fn new_identity(rng: &mut Rng) -> Identity {
     Identity::new(new_id(rng))
 }
 
-/// Recovers the WAL and the identity, and opens them for writing.
+/// Recovers the WAL and the identity, and opens them for writing. Damage is an error even if [`RECOVER`] exists, because the server
+/// must look for a leader first.
 pub(crate) fn open(
     shared: Arc<dyn Files>,
     peer: &Peer,
@@ -43,7 +44,7 @@ pub(crate) fn open(
     if files.age(RECOVER).is_some_and(|age| age > RECOVER_AGE_MAX) {
         return Err(StorageError::StaleRecovery(files.path("").display().to_string()));
     }
-    if files.exists(RECOVER) && (mutant.is(Mutant::RecoverStaysArmed) || !can_ask_voters(files)) {
+    if files.exists(RECOVER) && (mutant.is(Mutant::RecoverStaysArmed) || is_only_voter(files)?) {
         recover(files, peer, rng)?;
     }
     if files.exists(PEERS) {
@@ -66,16 +67,29 @@ pub(crate) fn open(
     Ok((Writer::new(shared, wal), past, identity))
 }
 
-/// Whether the server can start as usual, and look for other voters before it recovers.
-fn can_ask_voters(files: &dyn Files) -> bool {
-    let Ok(Some(identity)) = read_identity(files) else { return false };
-    wal::read(files, Planted::default())
-        .is_ok_and(|(it, _)| it.past.latest_servers().voters().any(|id| id != identity.id))
+/// Whether an intact log names no other voter that could have a quorum.
+fn is_only_voter(files: &dyn Files) -> Result<bool, StorageError> {
+    let past = wal::read(files, Planted::default())?.0.past;
+    let own = read_identity(files).ok().flatten().map(|identity| identity.id);
+    Ok(past.latest_servers().voters().all(|id| Some(id) == own))
+}
+
+/// Carries out the recovery of a server that runs, if that is still asked. The files must then be opened anew.
+pub(crate) fn recover_in_place(
+    files: &dyn Files,
+    peer: &Peer,
+    owner: Owner,
+    rng: &mut Rng,
+) -> Result<(), StorageError> {
+    if files.exists(RECOVER) {
+        recover(files, peer, rng)?;
+    }
+    edit_identity(files, |identity| identity.owner = Some(owner))
 }
 
 /// Turns this server into a single-server cluster. It gets a new server id and cluster id, so that an old server that
 /// returns is refused. The marker file is removed last, so a crash repeats the recovery.
-pub(super) fn recover(files: &dyn Files, peer: &Peer, rng: &mut Rng) -> Result<(), StorageError> {
+fn recover(files: &dyn Files, peer: &Peer, rng: &mut Rng) -> Result<(), StorageError> {
     let mut last = 0;
     wal::salvage(files, |past| {
         if past.last() == 0 {
@@ -125,6 +139,16 @@ pub(super) fn save_identity(files: &dyn Files, identity: &Identity) -> Result<()
         return Ok(());
     }
     files.replace(IDENTITY, &bytes).map_err(failed(files, "write", IDENTITY))
+}
+
+pub(super) fn edit_identity(
+    files: &dyn Files,
+    edit: impl FnOnce(&mut Identity),
+) -> Result<(), StorageError> {
+    read_identity(files)?.map_or(Ok(()), |mut identity| {
+        edit(&mut identity);
+        save_identity(files, &identity)
+    })
 }
 
 fn damaged_identity(files: &dyn Files, problem: &str) -> StorageError {

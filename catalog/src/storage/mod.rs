@@ -19,7 +19,7 @@ mod wal;
 mod writer;
 
 pub use data_dir::{RECOVER, last_entry, stored_cluster};
-pub(crate) use data_dir::{new_identity, open};
+pub(crate) use data_dir::{new_identity, open, recover_in_place};
 pub use error::StorageError;
 pub(crate) use files::DIR;
 pub use files::{Files, ReadFile, WriteFile};

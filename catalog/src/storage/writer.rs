@@ -2,13 +2,10 @@
 
 use std::sync::Arc;
 
-use uwasa_core::rng::Rng;
-
 use super::job::{Outcome, Work};
 use super::snapshots::Saved;
 use super::wal::Wal;
-use super::{Batch, Done, Files, Job, Lane, RECOVER, StorageError, data_dir, set_aside};
-use crate::entry::Peer;
+use super::{Batch, Done, Files, Job, Lane, StorageError, data_dir, set_aside};
 use crate::invariant::Checked;
 use crate::raft::LogId;
 use crate::raft::wal::Watermark;
@@ -57,20 +54,13 @@ impl Writer {
     }
 
     /// Whether no job uses the files.
-    pub(crate) fn is_idle(&self) -> bool {
+    fn is_idle(&self) -> bool {
         !self.is_busy() && !self.is_taking_snapshot
     }
 
-    /// Makes this server the only voter of a new cluster, if that is still asked. The files must then be opened anew.
-    pub(crate) fn recover(
-        &self,
-        peer: &Peer,
-        rng: &mut Rng,
-    ) -> Result<Arc<dyn Files>, StorageError> {
-        if self.files.exists(RECOVER) {
-            data_dir::recover(&*self.files, peer, rng)?;
-        }
-        Ok(Arc::clone(&self.files))
+    /// The files, to be opened anew; `None` while a job uses them.
+    pub(crate) fn idle_files(&self) -> Option<Arc<dyn Files>> {
+        self.is_idle().then(|| Arc::clone(&self.files))
     }
 
     /// Makes the next opening of these files set their log aside; `None` while a job uses them.
@@ -89,10 +79,7 @@ impl Writer {
         &self,
         edit: impl FnOnce(&mut Identity),
     ) -> Result<(), StorageError> {
-        data_dir::read_identity(&*self.files)?.map_or(Ok(()), |mut identity| {
-            edit(&mut identity);
-            self.save_identity(&identity)
-        })
+        data_dir::edit_identity(&*self.files, edit)
     }
 
     /// Writes the identity, on the caller's thread.
