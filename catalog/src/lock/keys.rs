@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::request::Row;
@@ -21,6 +22,16 @@ struct Holders {
     limit: i64,
     #[serde(default)]
     holders: BTreeMap<String, bool>,
+}
+
+/// Whether a KV entry is part of a semaphore. Programs that follow Consul's guide set no flags, so a key `.lock` that lists
+/// holders counts too.
+pub(crate) fn is_of_semaphore(key: &[u8], value: &[u8], flags: u64) -> bool {
+    let lists_holders = || {
+        serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(value)
+            .is_ok_and(|fields| fields.keys().any(|name| name.eq_ignore_ascii_case("Holders")))
+    };
+    flags == SEMAPHORE || key.ends_with(b".lock") && lists_holders()
 }
 
 /// A lock as one contender has read it.

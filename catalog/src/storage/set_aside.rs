@@ -1,10 +1,11 @@
-//! Moves a log that conflicts with the cluster's into a data directory of its own, `conflict-N`.
+//! Moves files that do not belong to the cluster's log into a data directory of their own: a log that conflicts with it to
+//! `conflict-N`, and the history of a log that was deleted to `former-N`.
 
 use std::io::ErrorKind;
 
 use super::data_dir::IDENTITY;
 use super::files::{DIR, Files, failed, numbered, numbers, sync};
-use super::history::FOLDER;
+use super::history::{FOLDER, of_former_log};
 use super::{StorageError, snapshots, wal};
 use crate::raft::wal::Watermark;
 
@@ -30,6 +31,32 @@ fn move_history(files: &dyn Files, aside: &str) -> Result<(), StorageError> {
         }
     }
     [&target, FOLDER].into_iter().try_for_each(|it| sync(files, it))
+}
+
+/// Moves away retained files that have outlived their log, as after `rm server/*`. The next log may be that of another
+/// cluster, and has the same file names. The moved files become the live ones of `former-N`, so the commands can read them.
+pub(super) fn former_history(files: &dyn Files, is_log_empty: bool) -> Result<(), StorageError> {
+    let names = of_former_log(files, is_log_empty);
+    if names.is_empty() {
+        return Ok(());
+    }
+    let is_unused = |it: &String| files.list(&format!("{it}/{DIR}")).unwrap_or_default().is_empty();
+    let aside = (1..=u64::MAX).map(|it| format!("former-{it}")).find(is_unused).unwrap_or_default();
+    let dir = format!("{aside}/{DIR}");
+    files.create_dir(&dir).map_err(failed(files, "create", &dir))?;
+    ["", &aside].into_iter().try_for_each(|it| sync(files, it))?;
+    for name in names {
+        files
+            .rename(&name, &name.replacen(FOLDER, &dir, 1))
+            .map_err(failed(files, "move", &name))?;
+    }
+    [&dir, FOLDER].into_iter().try_for_each(|it| sync(files, it))?;
+    tracing::warn!(
+        target: "agent",
+        "the files in {} belong to a log that this server no longer has, and were moved to {}. They hold deleted values, and nothing prunes them: delete that directory unless you need it for `consul kv history -from`",
+        files.path(FOLDER).display(), files.path(&aside).display()
+    );
+    Ok(())
 }
 
 /// Carries out a request, if there is one.

@@ -196,6 +196,7 @@ impl Wal {
             );
         }
         snapshots::remove_partial(files);
+        super::set_aside::former_history(files, past.last() == 0)?;
         if let Some(last) = closed.last() {
             // A killed process may have left its last write in the page cache, and it counts from now on.
             sync(files, &numbered(PREFIX, last.segment))?;

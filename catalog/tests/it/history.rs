@@ -30,10 +30,10 @@ struct Single {
 
 impl Single {
     /// A server that takes a snapshot after ten writes, and closes a segment after about five.
-    fn open(files: MemoryFiles, history: Option<Retention>) -> Self {
+    fn open(files: MemoryFiles, history: Option<Retention>, wall: u64) -> Self {
         let mut settings = Settings::new(Peer::default(), 1, Duration::from_secs(1));
         (settings.compaction.snapshot_writes, settings.compaction.segment_bytes) = (10, 800);
-        (settings.history, settings.epoch) = (history, Some(Duration::from_nanos(EPOCH)));
+        (settings.history, settings.epoch) = (history, Some(Duration::from_nanos(wall)));
         files.set_time(Duration::ZERO);
         let server = Server::open(settings, Some(files.shared()), [1; 32], Instant::ZERO)
             .expect("a sound disk");
@@ -41,7 +41,22 @@ impl Single {
     }
 
     fn new(history: Option<Retention>) -> Self {
-        Self::open(MemoryFiles::new(), history)
+        Self::open(MemoryFiles::new(), history, EPOCH)
+    }
+
+    /// Sets the wall clock to so many seconds after [`EPOCH`].
+    fn set_clock(&mut self, seconds: u64) {
+        self.server.set_wall_clock(Duration::from_nanos(EPOCH + seconds * SECOND), self.now);
+    }
+
+    /// Starts a new term with a wall clock that shows so many seconds after [`EPOCH`].
+    fn restart_at(self, seconds: u64) -> Self {
+        Self::open(self.files, AMPLE, EPOCH + seconds * SECOND)
+    }
+
+    /// The value of the key `app` so many seconds after [`EPOCH`].
+    fn value_at(&self, seconds: u64) -> Result<Bytes, HistoryError> {
+        Ok(self.before("app", Point::Time(EPOCH + seconds * SECOND))?[&b"app"[..]].value.clone())
     }
 
     fn settle(&mut self, mut inputs: Vec<Input>) {
@@ -115,7 +130,7 @@ impl Single {
 fn items(files: &MemoryFiles, prefix: &str) -> Result<Vec<Item>, HistoryError> {
     let mut all = Vec::new();
     changes(files, prefix.as_bytes(), &mut |item| all.push(item))?;
-    all.retain(|item| matches!(item, Item::Change(_) | Item::Gap(..)));
+    all.retain(|item| matches!(item, Item::Change(_) | Item::Gap(..) | Item::Damage(_)));
     Ok(all)
 }
 
@@ -137,7 +152,7 @@ fn every_earlier_state_is_found_by_its_index_and_by_its_time_also_across_a_resta
         };
         states.push((index, EPOCH + single.now.as_nanos(), before));
     }
-    let mut single = Single::open(single.files, AMPLE);
+    let mut single = single.restart_at(100);
     single.write_hot_key(25);
     for (index, time, before) in states {
         assert_eq!(single.before("app/", Point::Index(index)).unwrap(), before, "{index}");
@@ -221,6 +236,7 @@ fn the_history_is_read_while_compaction_moves_or_deletes_its_files() {
             Item::Progress(_) => rounds.next().into_iter().for_each(|_| single.write_hot_key(25)),
             Item::Change(change) => seen.push(change.index),
             Item::Gap(first, last) => seen.extend((first..=last).filter(|_| history.is_none())),
+            Item::Damage(problem) => panic!("{problem}"),
             Item::Begins { .. } => {}
         });
         result.unwrap();
@@ -281,6 +297,171 @@ fn a_missing_segment_is_a_gap_in_which_no_point_is_offered() {
     assert_eq!([first, first + 1, last, last + 1].map(is_offered), [true, false, false, true]);
     let time = Point::Time(EPOCH + (first + 2) * SECOND);
     assert!(matches!(single.before("hot", time), Err(HistoryError::Undated(_))));
+}
+
+#[test]
+fn a_damaged_old_file_hides_only_the_changes_up_to_the_next_snapshot() {
+    let mut single = Single::new(AMPLE);
+    single.write_hot_key(25);
+    let mut single = single.restart_at(100);
+    single.write_hot_key(25);
+    single.put("app", "recent");
+    let deletion = single.change("app", KeyChange::DeleteAll);
+    let mut refusals = 0;
+    for name in single.retained() {
+        let sound = single.files.read(&name).unwrap();
+        let mut flipped = sound.clone();
+        flipped[sound.len() / 3] ^= 0x10;
+        let truth =
+            Vec::from_iter((2..deletion).map(|it| single.before("", Point::Index(it)).unwrap()));
+        for damaged in [&flipped, &sound[..sound.len() / 2]] {
+            single.files.replace(&name, damaged).unwrap();
+            assert_eq!(single.before("app", Point::Index(deletion)).unwrap().len(), 1, "{name}");
+            assert_eq!(single.value_at(127).unwrap(), "recent", "{name}");
+            assert_eq!(single.before("", Point::End).unwrap(), rows_of(single.store(), b""));
+            let all = items(&single.files, "app").unwrap();
+            assert!(
+                all.iter().any(|it| matches!(it, Item::Damage(text) if text.contains(&name))),
+                "{all:?}"
+            );
+            assert!(matches!(all.last(), Some(Item::Change(it)) if it.index == deletion));
+            for (index, rows) in (2..).zip(&truth) {
+                match single.before("", Point::Index(index)) {
+                    Ok(found) => assert_eq!(&found, rows, "{name} at {index}"),
+                    Err(error) => refusals += usize::from(error.to_string().contains(&name)),
+                }
+            }
+        }
+        single.files.replace(&name, &sound).unwrap();
+    }
+    assert!(refusals > 0);
+}
+
+/// A disk from which `rm server/*` has removed all but the folder `history`.
+fn disk_with_former_history() -> MemoryFiles {
+    let mut former = Single::new(AMPLE);
+    former.write_hot_key(15);
+    let mut former = former.restart_at(100);
+    former.write_hot_key(45);
+    for name in former.files.list("server").unwrap().iter().filter(|it| !it.contains('/')) {
+        former.files.remove(&format!("server/{name}")).unwrap();
+    }
+    former.files
+}
+
+#[test]
+fn a_history_that_has_outlived_its_log_is_set_aside_before_the_next_log_begins() {
+    let files = disk_with_former_history();
+    assert!(items(&files, "hot").is_err());
+    let count = files.list("server/history").unwrap().len();
+    let mut single = Single::open(files, AMPLE, EPOCH);
+    assert_eq!(single.files.list("former-1/server").unwrap().len(), count);
+    for value in 0..80 {
+        single.put("app", &value.to_string());
+        assert_eq!(items(&single.files, "hot").unwrap(), []);
+    }
+    let single = single.restart_at(100);
+    assert!(!single.retained().is_empty(), "its own history stays");
+}
+
+#[test]
+fn retained_files_that_are_ahead_of_the_log_are_never_read() {
+    let (former, mut single) = (disk_with_former_history(), Single::new(AMPLE));
+    single.put("app", "present");
+    for name in former.list("server/history").unwrap() {
+        let name = format!("server/history/{name}");
+        single.files.replace(&name, &former.read(&name).unwrap()).unwrap();
+    }
+    assert_eq!(single.before("", Point::End).unwrap(), rows_of(single.store(), b""));
+    assert_eq!(items(&single.files, "hot").unwrap(), []);
+    assert_eq!(single.restart_at(100).retained(), [""; 0]);
+}
+
+#[test]
+fn a_clock_that_jumps_while_other_keys_are_written_does_not_move_the_point() {
+    for wrong in [0, 20_000] {
+        let mut single = Single::new(AMPLE);
+        single.set_clock(10_000);
+        single.put("app", "1");
+        single.set_clock(wrong);
+        single.put("other", "");
+        single.set_clock(10_002);
+        single.put("app", "2");
+        single.put("app", "3");
+        assert_eq!(single.value_at(10_004).unwrap(), "2", "{wrong}");
+    }
+}
+
+#[test]
+fn a_change_that_a_wrong_clock_has_dated_is_not_placed_by_that_time() {
+    // The second write happens at 10,101, in the same term as the others or in one of its own.
+    for (wrong, wanted, has_own_term) in
+        [(0, 10_050, false), (20_000, 10_150, false), (0, 10_050, true), (20_000, 10_150, true)]
+    {
+        let mut single = Single::new(AMPLE);
+        single.set_clock(10_000);
+        single.put("app", "1");
+        let mut second = 0;
+        for (clock, value) in [(wrong, "2"), (10_200, "3")] {
+            single.now = single.now.plus_nanos(99 * SECOND);
+            if has_own_term {
+                single = single.restart_at(clock);
+            }
+            single.set_clock(clock);
+            let index = single.put("app", value);
+            second = if value == "2" { index } else { second };
+        }
+        single.now = single.now.plus_nanos(50_000 * SECOND);
+        single.put("other", "");
+        let found = single.value_at(wanted);
+        assert!(
+            matches!(found, Err(HistoryError::ClockJump(_))),
+            "{wrong} {has_own_term}: {found:?}"
+        );
+        assert_eq!(single.value_at(50_000).unwrap(), "3", "a time far from the jump is clear");
+        assert_eq!(single.before("app", Point::Index(second)).unwrap()[&b"app"[..]].value, "1");
+    }
+}
+
+fn listed(key: &str, value: &'static str, flags: u64, modify_index: u64) -> Listed {
+    Listed { key: key.to_owned(), value: value.into(), flags, is_locked: false, modify_index }
+}
+
+#[test]
+fn the_list_of_a_semaphores_holders_is_skipped_but_another_key_of_that_name_is_not() {
+    let holders = r#"{"Limit": 2, "Holders": ["a"]}"#;
+    let earlier = Rows::from([("ended/.lock".into(), row(holders.into(), None))]);
+    let present = [
+        listed("flagged/.lock", "", 16_210_313_421_097_356_768, 7),
+        listed("guide/.lock", holders, 0, 7),
+        listed("plain/.lock", r#"{"pid": 1}"#, 0, 7),
+        listed("shares", holders, 0, 7),
+    ];
+    let plan = Plan::new(&earlier, &present, false, |_| true);
+    let skip = Action::Skip(Skip::Semaphore);
+    let actions = Vec::from_iter(plan.0.iter().map(|step| step.action));
+    assert_eq!(actions, [skip, skip, skip, Action::Delete, Action::Delete]);
+}
+
+#[test]
+fn a_digest_covers_the_writes_and_the_servers_but_no_other_key() {
+    let digest = |value: &'static str, present: &[Listed], server: &str| {
+        let earlier = Rows::from([("a".into(), row(value.into(), None))]);
+        Plan::new(&earlier, present, false, |_| true).digest(&[server.to_owned()].into())
+    };
+    let (present, other) = (listed("a", "new", 0, 7), listed("b", "", 0, 3));
+    let previewed = digest("old", std::slice::from_ref(&present), "one");
+    let held = Listed { is_locked: true, ..other.clone() };
+    assert_eq!(digest("old", &[present.clone(), held], "one"), previewed);
+    for different in [
+        digest("older", std::slice::from_ref(&present), "one"),
+        digest("old", std::slice::from_ref(&present), "two"),
+        digest("old", &[listed("a", "new", 0, 6)], "one"),
+        digest("old", &[], "one"),
+        digest("old", &[present, other], "one"),
+    ] {
+        assert!(different != previewed && different < 1 << 53);
+    }
 }
 
 fn row(value: Bytes, session: Option<Uuid>) -> Row {

@@ -1,9 +1,9 @@
-//! Follows one KV prefix through the history: what each entry did to it, and what it held at an earlier point.
+//! Follows one KV prefix through the history, and reports what each entry did to it.
 //!
 //! Indexes here are modify indexes, as clients see them. They equal log indexes until a backup is restored.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow::{Break, Continue};
+use std::ops::ControlFlow::Continue;
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -11,7 +11,6 @@ use uuid::Uuid;
 use uwasa_core::collections::CollectTree as _;
 
 use super::reader::{Entry, Event, HistoryError, read};
-use crate::acl::parse_time;
 use crate::entry::{self, Command};
 use crate::mutant::Planted;
 use crate::raft::Content;
@@ -37,6 +36,8 @@ pub enum Item {
     },
     /// The changes from the first to the last of these indexes are unknown.
     Gap(u64, u64),
+    /// Why a file cannot be read. The history goes on with a later snapshot.
+    Damage(String),
     Change(Change),
     /// So many percent have been read.
     Progress(usize),
@@ -76,10 +77,10 @@ pub enum Effect {
 }
 
 /// The keys under a prefix, as of the last entry that it has taken.
-struct Prefix<'a> {
+pub(super) struct Prefix<'a> {
     name: &'a [u8],
-    rows: Rows,
-    index: u64,
+    pub(super) rows: Rows,
+    pub(super) index: u64,
     /// The term, the cluster time and the wall time of the last entry that has a wall time.
     dated: Option<(u64, u64, u64)>,
 }
@@ -107,17 +108,17 @@ impl Entry<'_> {
 }
 
 impl<'a> Prefix<'a> {
-    fn new(name: &'a [u8]) -> Self {
+    pub(super) fn new(name: &'a [u8]) -> Self {
         Self { name, rows: Rows::new(), index: 0, dated: None }
     }
 
-    fn reset(&mut self, state: &Store) {
+    pub(super) fn reset(&mut self, state: &Store) {
         (self.rows, self.index) = (rows_of(state, self.name), state.modify_index());
     }
 
     /// The wall time of an entry. The steps of a restore have none of their own, but within one term the cluster time
     /// runs with the leader's clock.
-    fn time_of(&mut self, entry: &Entry<'_>) -> Option<u64> {
+    pub(super) fn time_of(&mut self, entry: &Entry<'_>) -> Option<u64> {
         if let Some(Dated { wall: Some(wall) }) = entry.decode() {
             self.dated = Some((entry.term, entry.state.at(), wall));
         }
@@ -126,7 +127,7 @@ impl<'a> Prefix<'a> {
     }
 
     /// Moves past an entry, and returns what it has done to the prefix.
-    fn take(&mut self, entry: &Entry<'_>) -> Vec<Effect> {
+    pub(super) fn take(&mut self, entry: &Entry<'_>) -> Vec<Effect> {
         self.index = entry.state.modify_index();
         let mut keys = BTreeSet::new();
         for changed in entry.changed {
@@ -175,6 +176,10 @@ pub fn changes(
                 report(Item::Progress(percent));
                 return Continue(());
             }
+            Event::Damage(error) => {
+                report(Item::Damage(error.to_string()));
+                return Continue(());
+            }
             Event::Start(state) => {
                 prefix.reset(state);
                 first = Some(prefix.index + 1);
@@ -206,94 +211,4 @@ pub fn changes(
     })?;
     first.into_iter().for_each(|index| report(Item::Begins { index, time: None }));
     Ok(())
-}
-
-/// A point in the history.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Point {
-    /// Just before the entry with this index.
-    Index(u64),
-    /// Just before the first entry at or after this time, in nanoseconds since 1970.
-    Time(u64),
-    /// After the last entry.
-    End,
-}
-
-impl Point {
-    /// Parses a time of RFC 3339.
-    #[must_use]
-    pub fn at(text: &str) -> Option<Self> {
-        parse_time(text).map(Self::Time)
-    }
-}
-
-/// The keys under a prefix at a point in the history.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Earlier {
-    pub rows: Rows,
-    /// The index of the last entry before that point.
-    pub index: u64,
-    /// The first entry that has changed these keys and is not known to be committed.
-    pub uncommitted: Option<u64>,
-}
-
-/// The keys under a prefix at a point. `progress` gets the percentage that has been read.
-///
-/// # Errors
-/// Those of [`read`], or the point is outside the history or in a gap.
-pub fn keys_before(
-    files: &dyn Files,
-    prefix: &[u8],
-    point: Point,
-    progress: &mut dyn FnMut(usize),
-) -> Result<Earlier, HistoryError> {
-    let (mut prefix, mut uncommitted) = (Prefix::new(prefix), None);
-    // Whether the keys are known to have had their present rows before the time that is asked for.
-    let mut is_dated = false;
-    let mut outcome = None;
-    read(files, Planted::default(), &mut |event| {
-        let before = prefix.index;
-        match event {
-            Event::Progress(percent) => progress(percent),
-            Event::Start(state) | Event::Gap(state) => {
-                prefix.reset(state);
-                is_dated = false;
-                if matches!(point, Point::Index(index) if index <= prefix.index) {
-                    outcome = Some(Err(match event {
-                        Event::Start(_) => HistoryError::TooEarly(prefix.index + 1),
-                        _ => HistoryError::InGap(before + 1, prefix.index),
-                    }));
-                }
-            }
-            Event::Entry(entry) => {
-                let index = entry.state.modify_index();
-                let time =
-                    matches!(point, Point::Time(_)).then(|| prefix.time_of(&entry)).flatten();
-                match point {
-                    Point::Index(wanted) if index >= wanted => outcome = Some(Ok(())),
-                    Point::Time(wanted) if time.is_some_and(|time| time >= wanted) => {
-                        outcome = Some(is_dated.then_some(()).ok_or(HistoryError::Undated(index)));
-                    }
-                    _ => {
-                        let has_changed = !prefix.take(&entry).is_empty();
-                        is_dated = time.is_some() || is_dated && !has_changed;
-                        uncommitted =
-                            uncommitted.or((has_changed && !entry.is_committed).then_some(index));
-                    }
-                }
-            }
-        }
-        // The entry at the point itself is not needed, so it may be missing or damaged.
-        if prefix.index.checked_add(1).map(Point::Index) == Some(point) {
-            outcome.get_or_insert(Ok(()));
-        }
-        if outcome.is_some() { Break(()) } else { Continue(()) }
-    })?;
-    match (outcome, point) {
-        (Some(outcome), _) => outcome?,
-        (None, Point::End) => {}
-        (None, Point::Time(_)) if !is_dated => return Err(HistoryError::Undated(prefix.index + 1)),
-        (None, _) => return Err(HistoryError::TooLate(prefix.index)),
-    }
-    Ok(Earlier { rows: prefix.rows, index: prefix.index, uncommitted })
 }

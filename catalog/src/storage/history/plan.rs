@@ -6,13 +6,17 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde_json::json;
+use sha2::{Digest as _, Sha256};
 use uwasa_core::collections::Order as _;
 
 use super::Rows;
+use crate::lock::is_of_semaphore;
 
 /// The limits of a transaction: its operations, and the default of `limits.txn_max_req_len`.
 const OPERATIONS_MAX: usize = 128;
 const BODY_BYTES_MAX: usize = 512 << 10;
+/// The size of a digest. A script may hold it in a floating-point number, as `jq` and `awk` do.
+const DIGEST_BITS: u32 = 53;
 
 /// A key as the HTTP API lists it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -39,6 +43,8 @@ pub enum Action {
 pub enum Skip {
     /// A session holds it now, or held it then.
     Locked,
+    /// It belongs to a semaphore now, or did then. No session holds the list of holders, yet they stop when it changes.
+    Semaphore,
     /// JSON cannot carry its name.
     NotUtf8,
     /// Its value fits into no transaction, and its name into no URL.
@@ -124,8 +130,11 @@ impl Plan {
             };
             let is_locked =
                 then.is_some_and(|it| it.session.is_some()) || now.is_some_and(|it| it.is_locked);
+            let is_semaphore = then.is_some_and(|it| is_of_semaphore(key, &it.value, it.flags))
+                || now.is_some_and(|it| is_of_semaphore(key, &it.value, it.flags));
             step.action = match str::from_utf8(key).ok().filter(is_exact) {
                 _ if is_locked => Action::Skip(Skip::Locked),
+                _ if is_semaphore => Action::Skip(Skip::Semaphore),
                 None => Action::Skip(Skip::NotUtf8),
                 Some(name)
                     if !fits_url(name) && step.operation().is_some_and(|it| is_too_large(&it)) =>
@@ -143,6 +152,17 @@ impl Plan {
     #[must_use]
     pub fn count(&self, action: Action) -> usize {
         self.0.iter().filter(|step| step.action == action).count()
+    }
+
+    /// A number that stands for these writes in the cluster whose servers have these addresses. It covers each operation: the
+    /// verb, the key, the value, the flags and the key's present modify index. Skipped keys do not count, because locks come and go.
+    #[must_use]
+    pub fn digest(&self, servers: &BTreeSet<String>) -> u64 {
+        // All parts are JSON, so no two lists of them have the same text.
+        let mut hash = Sha256::new_with_prefix(json!(servers).to_string());
+        self.0.iter().filter_map(Step::operation).for_each(|it| hash.update(it));
+        let first = hash.finalize().first_chunk().copied().unwrap_or_default();
+        u64::from_be_bytes(first) >> (u64::BITS - DIGEST_BITS)
     }
 
     /// The requests in their order. The largest value goes first, so a limit on values refuses it before anything is written.

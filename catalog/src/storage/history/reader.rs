@@ -2,6 +2,7 @@
 //!
 //! At each snapshot the replayed state must equal the stored one. If it does not, or entries are missing, the reader
 //! reports a gap and goes on from that snapshot. This covers recoveries, and followers that were sent a snapshot.
+//! A damaged file causes a gap too. It is an error only if no sound snapshot follows it.
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -43,6 +44,11 @@ pub enum HistoryError {
          an index that `consul kv history` lists, or use a backup"
     )]
     Undated(u64),
+    #[error(
+        "the leader's clock has jumped, so the times do not show whether the change at index {0} came before that time. \
+         Name an index that `consul kv history` lists"
+    )]
+    ClockJump(u64),
 }
 
 impl From<StorageError> for HistoryError {
@@ -61,6 +67,8 @@ pub enum Event<'a> {
     Start(&'a Store),
     /// The state with which the history goes on, although the entries that lead to it are unknown.
     Gap(&'a Store),
+    /// A file cannot be read. The replay goes on with a later snapshot.
+    Damage(&'a HistoryError),
     /// An entry has been applied.
     Entry(Entry<'a>),
     /// So many percent of the segments have been read.
@@ -92,8 +100,9 @@ impl<E: Into<HistoryError>> From<E> for Halt {
 
 /// What a snapshot says about the state at its index. Its rows are dropped, so that at most two states are in memory.
 struct Checkpoint {
-    id: LogId,
-    hash: u64,
+    index: u64,
+    /// The term of its last entry and the hash of its state; `None` if the file is damaged.
+    content: Option<(u64, u64)>,
 }
 
 struct Reader<'a> {
@@ -107,7 +116,7 @@ struct Reader<'a> {
 /// Shows every state of a data directory to `visit`, until that breaks off.
 ///
 /// # Errors
-/// The directory is not a server's, or a file is damaged or cut off.
+/// The directory is not a server's, or a file that the newest state needs is damaged or cut off.
 pub fn read(
     files: &dyn Files,
     mutant: Planted,
@@ -150,19 +159,18 @@ impl Reader<'_> {
         let first = self.listing.first_after(replay.applied());
         let segments = Vec::from_iter(self.listing.segments.range(first..).copied());
         let skipped = self.listing.segments.len() - segments.len();
-        let mut checkpoint = self.checkpoint_after(replay.applied())?;
+        let mut checkpoint = self.checkpoint_after(replay.applied());
         for (at, &number) in segments.iter().enumerate() {
-            let is_continuous = self.read_segment(replay, number, segments.get(at + 1).copied())?;
-            if let Some(index) = self.apply_committed(replay, &mut checkpoint)? {
-                return self.resume(index, number);
-            }
-            if !is_continuous {
-                return self.resume(replay.applied() + 1, number);
+            let continuity = self.read_segment(replay, number, segments.get(at + 1).copied());
+            let unreached = self.apply_committed(replay, &mut checkpoint)?;
+            if unreached.is_some() || !matches!(continuity, Ok(true)) {
+                let index = unreached.unwrap_or(replay.applied() + 1);
+                return self.resume(index, number, continuity.err());
             }
             self.show(Event::Progress(100 * (skipped + at + 1) / (skipped + segments.len())))?;
         }
-        if let Some(Checkpoint { id, .. }) = checkpoint {
-            return self.resume(id.index, replay.end().segment);
+        if let Some(Checkpoint { index, .. }) = checkpoint {
+            return self.resume(index, replay.end().segment, None);
         }
         if replay.end() < self.synced && self.synced.offset > 0 {
             let path = self.path_of(self.synced.segment);
@@ -200,21 +208,22 @@ impl Reader<'_> {
         replay: &mut Replay,
         checkpoint: &mut Option<Checkpoint>,
     ) -> Result<Option<u64>, Halt> {
-        while let Some(Checkpoint { id, hash }) = *checkpoint {
-            if !replay.has(id) {
-                // A snapshot from the leader has replaced the end of this log. The commit index that was stored after it
-                // says nothing about the replaced entries.
-                if replay.committed() >= id.index {
-                    return Ok(Some(id.index));
+        while let Some(Checkpoint { index, content }) = *checkpoint {
+            let Some((_, hash)) = content.filter(|&(term, _)| replay.has(LogId { index, term }))
+            else {
+                // A snapshot from the leader has replaced the end of this log, or may have done so if it cannot be read. The
+                // commit index that was stored after it says nothing about the replaced entries.
+                if replay.committed() >= index {
+                    return Ok(Some(index));
                 }
                 break;
-            }
+            };
             // The last entry of a snapshot is committed, and by Raft's log matching so are all before it.
-            self.apply(replay, id.index, true)?;
+            self.apply(replay, index, true)?;
             if replay.store().state_hash() != hash {
-                return Ok(Some(id.index));
+                return Ok(Some(index));
             }
-            *checkpoint = self.checkpoint_after(id.index)?;
+            *checkpoint = self.checkpoint_after(index);
         }
         self.apply(replay, replay.committed(), true)?;
         Ok(None)
@@ -229,10 +238,18 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// The snapshot with which the history goes on after a gap that showed in this segment.
-    fn resume(&mut self, index: u64, segment: u64) -> Result<Option<Snapshot>, Halt> {
+    /// The snapshot with which the history goes on after a gap that showed in this segment, perhaps as damage.
+    fn resume(
+        &mut self,
+        index: u64,
+        segment: u64,
+        damage: Option<HistoryError>,
+    ) -> Result<Option<Snapshot>, Halt> {
         // A running server may have compacted its WAL since the files were listed.
         self.listing = Listing::all(self.files)?;
+        if let Some(damage) = damage {
+            self.pass_over(damage, index)?;
+        }
         let snapshot = self.snapshot_from(index)?.ok_or_else(|| HistoryError::Damaged {
             path: self.path_of(segment),
             problem: format!(
@@ -242,33 +259,62 @@ impl Reader<'_> {
         Ok(Some(snapshot))
     }
 
-    fn checkpoint_after(&mut self, index: u64) -> Result<Option<Checkpoint>, HistoryError> {
-        Ok(self.snapshot_from(index.saturating_add(1))?.map(|snapshot| {
-            let id = LogId { index: snapshot.index, term: snapshot.term };
-            Checkpoint { id, hash: snapshot.store(id.index).state_hash() }
-        }))
+    /// Reports damage. It is an error unless the replay can go on with a snapshot at or after this index.
+    fn pass_over(&mut self, damage: HistoryError, index: u64) -> Result<(), Halt> {
+        if self.listing.snapshots.range(index..).next().is_none() {
+            return Err(damage.into());
+        }
+        self.show(Event::Damage(&damage))
     }
 
-    /// The first snapshot at or after an index.
-    fn snapshot_from(&mut self, index: u64) -> Result<Option<Snapshot>, HistoryError> {
+    fn checkpoint_after(&mut self, index: u64) -> Option<Checkpoint> {
+        let (index, snapshot) = self.next_snapshot(index.saturating_add(1))?;
+        // Damage is reported when the replay arrives there.
+        let content = snapshot.ok().map(|it| (it.term, it.store(index).state_hash()));
+        Some(Checkpoint { index, content })
+    }
+
+    /// The first sound snapshot at or after an index.
+    fn snapshot_from(&mut self, mut index: u64) -> Result<Option<Snapshot>, Halt> {
+        while let Some((number, snapshot)) = self.next_snapshot(index) {
+            index = number.saturating_add(1);
+            match snapshot {
+                Ok(snapshot) => return Ok(Some(snapshot)),
+                Err(damage) if number == u64::MAX => return Err(damage.into()),
+                Err(damage) => self.pass_over(damage, index)?,
+            }
+        }
+        Ok(None)
+    }
+
+    /// The number and the content of the first snapshot file at or after an index.
+    fn next_snapshot(&mut self, index: u64) -> Option<(u64, Result<Snapshot, HistoryError>)> {
+        loop {
+            let number = *self.listing.snapshots.range(index..).next()?;
+            if let Some(snapshot) = self.read_snapshot(number).transpose() {
+                return Some((number, snapshot));
+            }
+        }
+    }
+
+    /// Returns `None` if the file is no longer listed.
+    fn read_snapshot(&mut self, number: u64) -> Result<Option<Snapshot>, HistoryError> {
         let files = self.files;
-        while let Some(&number) = self.listing.snapshots.range(index..).next() {
-            if let Some((name, file)) =
-                find(files, snapshots::PREFIX, number, |it| files.open_read(it))?
-            {
-                let (snapshot, _) = snapshots::decode(files, &name, file)?;
-                if snapshot.index != number {
-                    let problem = format!("holds the state at index {}", snapshot.index);
-                    return Err(HistoryError::Damaged { path: files.path(&name), problem });
-                }
-                return Ok(Some(snapshot));
+        if let Some((name, file)) =
+            find(files, snapshots::PREFIX, number, |it| files.open_read(it))?
+        {
+            let (snapshot, _) = snapshots::decode(files, &name, file)?;
+            if snapshot.index != number {
+                let problem = format!("holds the state at index {}", snapshot.index);
+                return Err(HistoryError::Damaged { path: files.path(&name), problem });
             }
-            // The server has deleted it, so it has written a newer one. A name that is still listed is a broken link.
-            self.listing = Listing::all(files)?;
-            if self.listing.snapshots.contains(&number) {
-                let path = files.path(&name_in(DIR, snapshots::PREFIX, number));
-                return Err(HistoryError::Damaged { path, problem: "cannot be opened".to_owned() });
-            }
+            return Ok(Some(snapshot));
+        }
+        // The server has deleted it, so it has written a newer one. A name that is still listed is a broken link.
+        self.listing = Listing::all(files)?;
+        if self.listing.snapshots.contains(&number) {
+            let path = files.path(&name_in(DIR, snapshots::PREFIX, number));
+            return Err(HistoryError::Damaged { path, problem: "cannot be opened".to_owned() });
         }
         Ok(None)
     }

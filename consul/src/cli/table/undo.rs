@@ -40,7 +40,7 @@ pub(super) const RESTORE: Command = command(
         Flag(
             "apply",
             Number,
-            "Writes, unless a key to be written has changed after this index of the preview",
+            "The number that the preview names; writes exactly what that preview listed, or nothing",
         ),
         BEFORE,
         FROM,

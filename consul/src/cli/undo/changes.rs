@@ -1,5 +1,6 @@
 //! `kv history`: the changes under a prefix, printed while the history is read.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
@@ -13,6 +14,7 @@ use super::source::{Progress, directory};
 use super::{UndoError, printable};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::text::write;
+use crate::cli::warn;
 use crate::clock;
 
 /// Output is written in pieces of this size, because a hot key has millions of rows.
@@ -30,7 +32,15 @@ pub(in crate::cli) fn history(call: &Call) -> CommandResult {
     let (from, with_values) = (call.text("from"), call.is("values"));
     let files = directory(from)?.ok_or_else(|| UndoError::NoDirectory(from.to_owned()))?;
     let (mut progress, mut text) = (Progress::default(), String::new());
+    let mut damaged = BTreeSet::new();
     let result = changes(&files, prefix, &mut |item| {
+        // The replay meets a segment again if a snapshot lies within it.
+        if let Item::Damage(problem) = &item
+            && damaged.insert(problem.clone())
+        {
+            progress.clear();
+            warn(&format!("Some changes are left out: {problem}."));
+        }
         text += &format(&item, prefix, with_values);
         if text.len() >= BUFFER_BYTES || matches!(item, Item::Progress(_)) && !text.is_empty() {
             progress.clear();
@@ -75,7 +85,7 @@ fn as_table(item: &Item, prefix: &[u8], with_values: bool) -> String {
             format!("Gap: this server lacks the changes from index {first} to {last}.\n")
         }
         Item::Change(change) => rows(change, prefix, with_values),
-        Item::Progress(_) => String::new(),
+        Item::Damage(_) | Item::Progress(_) => String::new(),
     }
 }
 
@@ -141,7 +151,7 @@ fn as_json(item: &Item, _: &[u8], with_values: bool) -> String {
             "Description": token.as_ref().map(|it| &it.description),
             "Changes": Vec::from_iter(effects.iter().map(|it| effect_as_json(it, with_values))),
         }),
-        Item::Progress(_) => return String::new(),
+        Item::Damage(_) | Item::Progress(_) => return String::new(),
     };
     format!("{object}\n")
 }

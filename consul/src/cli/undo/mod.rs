@@ -39,12 +39,8 @@ pub(super) enum UndoError {
     Point(String),
     #[error("-format cannot be {0:?}: use pretty or json")]
     Format(String),
-    #[error("-apply cannot be {0}: use the index that the preview names")]
-    Apply(i64),
-    #[error(
-        "-before={0} names a later point each time: with -apply, use the -before that the preview names"
-    )]
-    MovingPoint(String),
+    #[error("the prefix \"{prefix}\" must not {problem}. Nothing was written.")]
+    Prefix { prefix: String, problem: &'static str },
     #[error("cannot read {path}: {}", os_text(error))]
     Open { path: String, error: io::Error },
     #[error("cannot read the backup {path}: {error}")]
@@ -60,9 +56,9 @@ pub(super) enum UndoError {
     )]
     Anonymous,
     #[error(
-        "{key} was written or deleted after index {index}. Nothing was written. For a new preview, leave out -apply."
+        "these writes are not those of the preview that names {0}: a key has changed since, or the source, the prefix, the flags or the cluster's servers differ. Nothing was written. For a new preview, leave out -apply."
     )]
-    Outdated { key: String, index: u64 },
+    NotPreviewed(i64),
     #[error(
         "Failed writing data: {cause}\n{done} of {total} keys are known to be restored. For a preview of the rest, leave out -apply."
     )]

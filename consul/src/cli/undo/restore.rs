@@ -1,43 +1,45 @@
 //! `kv restore`: a preview of the writes that bring earlier keys back, and with `-apply` those writes.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use serde_json::Value;
 use uwasa_agent::go::base64;
 use uwasa_catalog::acl::ANONYMOUS_SECRET;
 use uwasa_catalog::storage::history::{Action, Batch, Listed, Plan, Skip, Step};
 
-use super::source::{Source, age};
+use super::source::Source;
 use super::{UndoError, WriteError, printable};
-use crate::cli::api::{ApiError, Params, parse, path, successful};
+use crate::cli::api::{parse, path, successful};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::error::{CliError, Context as _, QUERYING};
 use crate::cli::import::key_problem;
 use crate::cli::{say, warn};
-use crate::fetched::Fetched;
 use crate::watch::Pair;
 
 const KEYS: &str = "/v1/kv/";
 
 pub(in crate::cli) fn restore(call: &Call) -> CommandResult {
     let prefix = super::prefix(call.only(UndoError::NoPrefix)?);
-    let previewed =
-        call.number("apply").map(|it| u64::try_from(it).map_err(|_| UndoError::Apply(it)));
-    let previewed = previewed.transpose()?;
-    if previewed.is_some() && age(call.text("before")).is_some() {
-        return Err(UndoError::MovingPoint(call.text("before").to_owned()).into());
+    // The agent would redirect such a listing to another prefix, whose keys the plan would then delete.
+    if let Some(problem) = key_problem(prefix).filter(|_| !prefix.is_empty()) {
+        return Err(UndoError::Prefix { prefix: printable(prefix.as_bytes()), problem }.into());
     }
     let source = Source::read(call, prefix)?;
     check_not_anonymous(call)?;
-    let (present, index) = list(call, prefix)?;
+    let present = list(call, prefix)?;
     let plan =
         Plan::new(&source.rows, &present, call.is("missing"), |key| key_problem(key).is_none());
-    let Some(previewed) = previewed else {
-        preview(&plan, source.fixed_point, index);
+    // The servers identify the target for every token, whichever agent is asked and however the datacenter is named.
+    let servers: BTreeSet<String> = call.api.get("/v1/status/peers", &[]).context(QUERYING)?;
+    let digest = plan.digest(&servers);
+    let Some(previewed) = call.number("apply") else {
+        preview(&plan, source.fixed_point, digest);
         warn_of_wide_prefix(&plan, prefix);
         return Ok(0);
     };
-    if index > previewed {
-        check_unchanged(call, &plan, previewed)?;
+    if u64::try_from(previewed) != Ok(digest) {
+        return Err(UndoError::NotPreviewed(previewed).into());
     }
     plan.0.iter().filter(|step| is_skipped(step)).for_each(|step| say(&row(step)));
     write_all(call, &plan)?;
@@ -47,15 +49,8 @@ pub(in crate::cli) fn restore(call: &Call) -> CommandResult {
     Ok(0)
 }
 
-/// Reads a key or a prefix. Status 404 is no error.
-fn get(call: &Call, key: &str, params: Params<'_>) -> Result<Fetched, ApiError> {
-    let response =
-        call.api.runtime.block_on(call.api.send("GET", &path(KEYS, key), params, Bytes::new()))?;
-    if response.status == 404 { Ok(response) } else { successful(response) }
-}
-
 /// Refuses an anonymous caller, who is not told that ACLs have filtered a listing. That preview would show hidden keys as
-/// missing, and its `-apply`, repeated with a token, would change and delete keys that it never listed.
+/// missing.
 fn check_not_anonymous(call: &Call) -> Result<(), CliError> {
     if !["", ANONYMOUS_SECRET].contains(&call.api.token()) {
         return Ok(());
@@ -70,16 +65,18 @@ fn check_not_anonymous(call: &Call) -> Result<(), CliError> {
     }
 }
 
-/// The present keys under the prefix, and the index of the last write or delete there.
-fn list(call: &Call, prefix: &str) -> Result<(Vec<Listed>, u64), CliError> {
-    let response = get(call, prefix, &[("recurse", "")]).context(QUERYING)?;
+/// The present keys under the prefix.
+fn list(call: &Call, prefix: &str) -> Result<Vec<Listed>, CliError> {
+    let path = path(KEYS, prefix);
+    let sent = call.api.send("GET", &path, &[("recurse", "")], Bytes::new());
+    let response = call.api.runtime.block_on(sent).context(QUERYING)?;
     if response.is_filtered {
         return Err(UndoError::Filtered.into());
     }
     let pairs: Vec<Pair> = if response.status == 404 {
         Vec::new()
     } else {
-        parse(KEYS, &response).context(QUERYING)?
+        successful(response).and_then(|it| parse(KEYS, &it)).context(QUERYING)?
     };
     let listed = |pair: Pair| Listed {
         key: pair.key,
@@ -89,8 +86,8 @@ fn list(call: &Call, prefix: &str) -> Result<(Vec<Listed>, u64), CliError> {
         is_locked: !pair.session.is_empty(),
         modify_index: pair.modify_index,
     };
-    // Without an index, the keys of the plan are checked.
-    Ok((pairs.into_iter().map(listed).collect(), response.index.unwrap_or(u64::MAX)))
+    // A proxy may rewrite the path too, and a key outside the prefix must never enter the plan.
+    Ok(pairs.into_iter().filter(|pair| pair.key.starts_with(prefix)).map(listed).collect())
 }
 
 fn is_skipped(step: &Step) -> bool {
@@ -107,6 +104,7 @@ fn row(step: &Step) -> String {
         Action::Change => ("change", ""),
         Action::Delete => ("delete", ""),
         Action::Skip(Skip::Locked) => ("skip", " (locked)"),
+        Action::Skip(Skip::Semaphore) => ("skip", " (part of a semaphore)"),
         Action::Skip(Skip::NotUtf8) => ("skip", " (the name is not UTF-8)"),
         Action::Skip(Skip::NoRequest) => {
             ("skip", " (too large for a transaction, and the name is not valid in a URL)")
@@ -115,7 +113,7 @@ fn row(step: &Step) -> String {
     format!("{verb:<8}{}{reason}", printable(&step.key))
 }
 
-fn preview(plan: &Plan, fixed_point: Option<u64>, index: u64) {
+fn preview(plan: &Plan, fixed_point: Option<u64>, digest: u64) {
     plan.0.iter().for_each(|step| say(&row(step)));
     let requests = match plan.batches().len() {
         0 => return say("There is nothing to restore."),
@@ -125,7 +123,7 @@ fn preview(plan: &Plan, fixed_point: Option<u64>, index: u64) {
     let [create, change, delete] = counts(plan);
     say(&format!("{create} to create, {change} to change, {delete} to delete, in {requests}."));
     let before = fixed_point.map(|it| format!("-before={it} ")).unwrap_or_default();
-    say(&format!("Nothing was written. To write, repeat with {before}-apply={index}."));
+    say(&format!("Nothing was written. To write, repeat with {before}-apply={digest}."));
 }
 
 /// Points out writes outside the folder that the operator probably means, which are easy to miss in a long preview.
@@ -143,48 +141,6 @@ fn warn_of_wide_prefix(plan: &Plan, prefix: &str) {
             "The prefix {prefix} also covers keys such as {key}. To restore only the folder, name {prefix}/ instead."
         ));
     }
-}
-
-/// Refuses a plan that the preview may not have shown. That includes a key which somebody has deleted on purpose since.
-fn check_unchanged(call: &Call, plan: &Plan, previewed: u64) -> Result<(), CliError> {
-    let outdated = |key| UndoError::Outdated { key: printable(key), index: previewed }.into();
-    if let Some(step) = plan.0.iter().find(|step| !is_skipped(step) && step.index > previewed) {
-        return Err(outdated(&step.key));
-    }
-    let created = plan.0.iter().filter(|step| step.action == Action::Create);
-    // Only a transaction can write a name that no URL carries, and the index of its deletion cannot be read.
-    let absent = created.filter_map(|step| str::from_utf8(&step.key).ok());
-    let absent = Vec::from_iter(absent.filter(|key| key_problem(key).is_none()));
-    let deleted = deleted_after(call, &absent, previewed).context(QUERYING)?;
-    deleted.map_or(Ok(()), |key| Err(outdated(key.as_bytes())))
-}
-
-/// The first of these sorted, absent keys that was deleted after an index. A listing has no index for an absent key, but a
-/// read has. The index of a common prefix clears many keys at once, so the search halves the list.
-fn deleted_after<'a>(
-    call: &Call,
-    keys: &[&'a str],
-    index: u64,
-) -> Result<Option<&'a str>, ApiError> {
-    let is_older =
-        |name, params| get(call, name, params).map(|it| it.index.is_some_and(|it| it <= index));
-    let (first, last) = match keys {
-        [] => return Ok(None),
-        [key] => return Ok((!is_older(key, &[])?).then_some(key)),
-        [first, .., last] => (first, last),
-    };
-    let common: String = first
-        .chars()
-        .zip(last.chars())
-        .take_while(|(one, other)| one == other)
-        .map(|it| it.0)
-        .collect();
-    if key_problem(&common).is_none() && is_older(&common, &[("keys", ""), ("separator", "/")])? {
-        return Ok(None);
-    }
-    let (lower, upper) = keys.split_at(keys.len() / 2);
-    deleted_after(call, lower, index)?
-        .map_or_else(|| deleted_after(call, upper, index), |key| Ok(Some(key)))
 }
 
 fn write_all(call: &Call, plan: &Plan) -> Result<(), UndoError> {

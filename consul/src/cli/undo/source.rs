@@ -66,7 +66,7 @@ fn unreadable(path: &str, error: io::Error) -> UndoError {
 }
 
 /// The nanoseconds of a `-before` that is an age.
-pub(super) fn age(before: &str) -> Option<u64> {
+fn age(before: &str) -> Option<u64> {
     u64::try_from(uwasa_core::duration::parse(before).ok()?).ok().filter(|nanos| *nanos > 0)
 }
 

@@ -70,15 +70,13 @@ fn every_server_names_who_deleted_a_tree_three_snapshots_ago_and_only_that_tree_
     let gauges = agent.get("/v1/agent/metrics")["Gauges"].to_string();
     assert!(gauges.contains("consul.history.seconds"), "{gauges}");
     let (other, index) = (agent.get("/v1/kv/other"), &deletion["Index"]);
-    let (before, apply) = (format!("-before={index}"), format!("-apply={index}"));
+    let before = format!("-before={index}");
     let preview = run(agent, &["kv", "restore", "-from=data", &before, "app/"]);
-    assert!(
-        preview.ends_with(&format!(
-            "in 2 transactions: not atomic.\nNothing was written. To write, repeat with {apply}.\n"
-        )),
-        "{preview}"
-    );
-    run(agent, &["kv", "restore", "-from=data", &before, &apply, "app/"]);
+    let offer = "in 2 transactions: not atomic.\nNothing was written. To write, repeat with ";
+    let apply = preview.split_once(offer).expect(&preview).1.trim_end_matches(".\n");
+    // Any agent of the cluster takes the number.
+    let follower = &cluster.agents[(cluster.leader() + 1) % 3];
+    run(follower, &["kv", "restore", "-from=data", &before, apply, "app/"]);
     assert_eq!((run(agent, &["kv", "export", "app/"]), agent.get("/v1/kv/other")), (tree, other));
 }
 

@@ -9,6 +9,8 @@ use super::cli::on_terminal;
 use super::{command, dev, put, server};
 use crate::support::agent::{Agent, call, copy_fixture};
 
+const NOT_PREVIEWED: &str = "not those of the preview";
+
 /// Runs a command that must succeed.
 fn run(agent: &Agent, line: &str) -> String {
     let (code, output) = command(agent, &Vec::from_iter(line.split(' ')));
@@ -98,9 +100,7 @@ fn a_write_after_the_preview_stops_the_restore_and_locks_survive_it() {
         let (_, apply) = preview(&agent, "-from=old.snap", "app/");
         agent.send(method, &format!("/v1/kv/app/{key}"), &Value::Null);
         let before = agent.get("/v1/kv/?recurse");
-        assert!(
-            refusal(&agent, &apply).contains(&format!("app/{key} was written or deleted after"))
-        );
+        assert!(refusal(&agent, &apply).contains(NOT_PREVIEWED), "{key}");
         assert_eq!(agent.get("/v1/kv/?recurse"), before);
     }
     let (_, apply) = preview(&agent, "-from=old.snap -missing", "app/");
@@ -124,18 +124,44 @@ fn a_write_after_the_preview_stops_the_restore_and_locks_survive_it() {
 }
 
 #[test]
-fn one_key_that_is_deleted_again_among_many_to_create_stops_the_restore() {
-    let agent = server();
-    (0..30).for_each(|key| agent.write(&format!("/v1/kv/app/{}/{key}", key % 3), "old"));
+fn the_number_of_a_preview_applies_no_other_plan_and_in_no_other_cluster() {
+    let (agent, other) = (server(), dev(&json!({})));
+    agent.write("/v1/kv/app/a", "older");
+    run(&agent, "snapshot save older.snap");
+    agent.write("/v1/kv/app/a", "old");
+    agent.write("/v1/kv/apple", "old");
     run(&agent, "snapshot save old.snap");
-    delete(&agent, "/v1/kv/app/?recurse");
+    delete(&agent, "/v1/kv/app?recurse");
+    agent.write("/v1/kv/app/later", "work");
     let (_, apply) = preview(&agent, "-from=old.snap -missing", "app/");
-    agent.write("/v1/kv/app/1/22", "new");
-    delete(&agent, "/v1/kv/app/1/22");
-    assert!(refusal(&agent, &apply).contains("app/1/22 was written or deleted after"));
-    let (_, apply) = preview(&agent, "-from=old.snap -missing", "app/");
-    agent.write("/v1/kv/app/1/22x", "a write outside the plan");
-    assert!(run(&agent, &apply).contains("30 created"));
+    for (from, to) in [(" -missing", ""), ("old.snap", "older.snap"), ("app/", "app")] {
+        assert!(refusal(&agent, &apply.replace(from, to)).contains(NOT_PREVIEWED), "{to}");
+    }
+    fs::copy(agent.dir.path().join("old.snap"), other.dir.path().join("old.snap")).unwrap();
+    assert!(refusal(&other, &apply).contains(NOT_PREVIEWED));
+    assert_eq!(run(&agent, "kv get -recurse app"), "app/later:work\n");
+    assert!(
+        run(&agent, &apply.replace("-missing", "-missing -datacenter=dc1")).contains("1 created")
+    );
+}
+
+#[test]
+fn a_restored_backup_stops_the_restore_only_if_it_changes_the_plan() {
+    let agent = server();
+    agent.write("/v1/kv/app/a", "old");
+    run(&agent, "snapshot save old.snap");
+    delete(&agent, "/v1/kv/app/a");
+    agent.write("/v1/kv/app/b", "precious");
+    run(&agent, "snapshot save with.snap");
+    delete(&agent, "/v1/kv/app/b");
+    run(&agent, "snapshot save without.snap");
+    let (_, apply) = preview(&agent, "-from=old.snap", "app/");
+    // The key returns with an index from before the preview.
+    run(&agent, "snapshot restore with.snap");
+    assert!(refusal(&agent, &apply).contains(NOT_PREVIEWED));
+    // The servers drop their tombstones, as they do after many deletions.
+    run(&agent, "snapshot restore without.snap");
+    assert_eq!(run(&agent, &apply), "Restored app/: 1 created, 0 changed, 0 deleted.\n");
 }
 
 #[test]
@@ -213,7 +239,10 @@ fn bad_sources_and_points_are_errors_that_name_them() {
         ("kv export -from=data -before=1", "the history begins at index 2"),
         ("kv export -from=data -before=9999", "the history ends at index"),
         ("kv export -from=data -before=24h", "does not show what the keys were at that time"),
-        ("kv restore -from=data -before=1s -apply=9 app/", "names a later point each time"),
+        ("kv restore -from=whole.snap -apply=-1 app/", NOT_PREVIEWED),
+        ("kv restore -from=whole.snap app//", "must not contain '//'"),
+        ("kv restore -from=whole.snap app/.", "must not contain '//', or '.'"),
+        ("kv restore -from=whole.snap //app/", "must not begin with a '/'"),
     ] {
         let said = refusal(&agent, line);
         assert!(said.starts_with("Error! ") && said.contains(expected), "{line}: {said}");

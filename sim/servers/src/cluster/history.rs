@@ -44,6 +44,10 @@ pub(super) fn inspect(
                 found.push(HistoryFact::Gap { until: state.index() });
                 state
             }
+            Event::Damage(error) => {
+                found.push(HistoryFact::Unreadable(error.to_string()));
+                return ControlFlow::Continue(());
+            }
             Event::Entry(entry) if entry.is_committed => entry.state,
             Event::Entry(_) | Event::Progress(_) => return ControlFlow::Continue(()),
         };
