@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use uwasa_platform_runtime::process::Pipe;
 
+use crate::handlers::script::Script;
 use crate::{descriptors, task};
 
 /// How long a pipe is left alone after it was read. A process that writes for ever waits then, and costs the agent little.
@@ -69,7 +70,7 @@ impl Background {
     }
 
     /// Reads for what `script` left.
-    pub(super) fn take(&self, left: Left, script: &str) {
+    pub(super) fn take(&self, left: Left, script: &Script) {
         let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else {
             let max = self.max;
             metrics::counter!("agent.handler.unread").increment(1);

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::event::{AgentEvent, Member};
 use crate::handlers::background::Background;
 use crate::handlers::process::{self, Output, Program, Run};
+use crate::handlers::script::Script;
 use crate::handlers::{Backend, Handler};
 
 /// When a script counts as slow.
@@ -29,7 +30,7 @@ pub(super) async fn invoke<B: Backend>(
     variables: Vec<(String, String)>,
     timeout: Option<Duration>,
 ) -> Option<Output> {
-    let script = &*handler.script;
+    let script = &handler.script;
     let mut environment = environment(&backend.local().await, event);
     environment.extend(variables);
     environment.extend(PROGRAM.iter().map(|it| ("UWASA_PROGRAM".to_owned(), it.clone())));
@@ -42,7 +43,7 @@ pub(super) async fn invoke<B: Backend>(
     };
     let stdin = stdin(event);
     let started = Instant::now();
-    let program = Program::Script(script);
+    let program = Program::Script(script.text());
     let run = Run { program, environment: &environment, stdin, output_max, timeout };
     let mut run = core::pin::pin!(process::run(run));
     let finished = match tokio::time::timeout(SLOW, &mut run).await {
@@ -73,7 +74,7 @@ static PROGRAM: LazyLock<Option<String>> = LazyLock::new(|| {
         .then(|| path.to_str().map(str::to_owned))?
 });
 
-fn log_output(output: &Output, script: &str, event: &AgentEvent) {
+fn log_output(output: &Output, script: &Script, event: &AgentEvent) {
     let (written, kept) = (output.written, output.tail.len());
     if written > kept {
         tracing::warn!(

@@ -74,7 +74,7 @@ impl Scope {
         } else if self.queries && matches!(hears, Hears::Query(_)) {
             hears = Hears::Query(None);
         }
-        [Topic::Script(&entry.handler.script), Topic::Hears(hears)]
+        [Topic::Script(entry.handler.script.text()), Topic::Hears(hears)]
     }
 
     fn topics_of(self, lane: &Lane) -> HashSet<Topic<'_>> {
@@ -218,7 +218,11 @@ impl Lane {
             queue.warned = Some(Instant::now());
             let dropped = core::mem::take(&mut queue.dropped);
             let label = job.event.label();
-            let script = self.handlers_of(&job).next().map_or("", |handler| &handler.script);
+            let script = self
+                .handlers_of(&job)
+                .next()
+                .map(|handler| handler.script.to_string())
+                .unwrap_or_default();
             tracing::warn!(
                 target: "agent",
                 "Dropping event '{label}' to script '{script}': {limit} events wait ({dropped} dropped)"
@@ -400,7 +404,7 @@ mod tests {
 
     fn lanes_of(specs: &[&str]) -> Vec<Vec<String>> {
         let handlers = specs.iter().flat_map(|spec| Handler::parse(spec).unwrap()).collect();
-        let text = |entry: Entry| format!("{}{}", entry.key, entry.handler.script);
+        let text = |entry: Entry| format!("{}{}", entry.key, entry.handler.script.text());
         let lane = |lane: Vec<Entry>| lane.into_iter().map(text).collect();
         part(handlers).into_iter().map(lane).collect()
     }

@@ -28,6 +28,7 @@ mod lane;
 pub mod process;
 mod repeat;
 mod reply;
+mod script;
 // Their scripts are for `/bin/sh`.
 #[cfg(test)]
 #[cfg(unix)]
@@ -48,6 +49,7 @@ use crate::handlers::lane::{Job, Lane, Lanes};
 use crate::handlers::process::Output;
 use crate::handlers::repeat::{Repeats, RequestFile, Series};
 use crate::handlers::reply::Reply;
+use crate::handlers::script::Script;
 use crate::task;
 
 /// Scripts of one agent that run at once.
@@ -62,7 +64,7 @@ pub(crate) struct Handler {
     /// When it runs.
     pub filter: Filter,
     /// What `/bin/sh -c` gets.
-    pub script: Box<str>,
+    pub script: Script,
 }
 
 impl Handler {
@@ -73,9 +75,14 @@ impl Handler {
     /// Serf's text: `Event 'member-foo' invoking 'x.sh'`.
     pub(crate) fn parse(spec: &str) -> Result<Vec<Self>, String> {
         let (filters, script) = spec.split_once('=').unwrap_or(("*", spec));
-        let filters = Filter::parse_list(filters)
-            .map_err(|kind| format!("Event '{kind}' invoking '{script}'"))?;
-        Ok(filters.into_iter().map(|filter| Self { filter, script: script.into() }).collect())
+        let filters = Filter::parse_list(filters).map_err(|kind| {
+            // `TOKEN=secret x.sh` lacks its list of events, so the script begins with the value of a setting.
+            let is_setting = kind.contains(|c: char| c.is_ascii_uppercase() || c == '_');
+            let shown = Script::new(if is_setting { spec } else { script });
+            format!("Event '{kind}' invoking '{shown}'")
+        })?;
+        let script = Script::new(script);
+        Ok(filters.into_iter().map(|filter| Self { filter, script: script.clone() }).collect())
     }
 }
 

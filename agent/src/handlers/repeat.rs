@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::event::AgentEvent;
 use crate::handlers::Handler;
+use crate::handlers::script::Script;
 
 const DELAY_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -89,7 +90,7 @@ impl Backoff {
 /// Runs with the same key supersede each other.
 #[derive(PartialEq, Eq, Hash, Debug)]
 struct Key {
-    script: Box<str>,
+    script: Script,
     /// `None` for member events.
     user_event: Option<String>,
 }

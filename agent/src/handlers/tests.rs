@@ -217,7 +217,7 @@ const GATE: &str = "touch DIR/running; while [ ! -e DIR/go ]; do sleep 0.02; don
 fn specifications_are_read_as_serf_does() {
     let parsed = |spec| {
         let handlers = Handler::parse(spec)?;
-        Ok(handlers.iter().map(|h| format!("{}{}", h.filter.key(), h.script)).collect())
+        Ok(handlers.iter().map(|h| format!("{}{}", h.filter.key(), h.script.text())).collect())
     };
     let ok = |texts: &[&str]| Ok(texts.iter().map(ToString::to_string).collect::<Vec<_>>());
     assert_eq!(parsed("x.sh"), ok(&["*:x.sh"]));
@@ -227,7 +227,7 @@ fn specifications_are_read_as_serf_does() {
     let error = |text: &str| Err::<Vec<String>, _>(text.to_owned());
     assert_eq!(parsed("member-foo=x.sh"), error("Event 'member-foo' invoking 'x.sh'"));
     assert_eq!(parsed("user, user=x.sh"), error("Event ' user' invoking 'x.sh'"));
-    assert_eq!(parsed("FOO=1 cmd"), error("Event 'FOO' invoking '1 cmd'"));
+    assert_eq!(parsed("FOO=1 cmd"), error("Event 'FOO' invoking 'FOO=<hidden> cmd'"));
 }
 
 /// Words of a command line of the recording.

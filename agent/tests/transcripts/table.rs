@@ -174,6 +174,9 @@ pub(crate) static DIFFERENCES: &[Difference] = &[
         exit: Some(KILLED),
         reason: REFUSED_TAGS,
     },
+    hidden(0, r#"href=\"x\">&</a>""#, "href=<hidden>"),
+    hidden(1, r#"href=\\\"x\\\"\u003e\u0026\u003c/a\u003e\""#, r"href=\u003chidden\u003e"),
+    hidden(2, r#"href=\"x\">&</a>""#, "href=<hidden>"),
     dumped("[{INTERVAL}][G] 'serf-agent.runtime.malloc_count': {F}\n", NO_COLLECTOR),
     dumped("[{INTERVAL}][G] 'serf-agent.runtime.free_count': {F}\n", NO_COLLECTOR),
     dumped("[{INTERVAL}][G] 'serf-agent.runtime.heap_objects': {F}\n", NO_COLLECTOR),
@@ -236,6 +239,12 @@ const RUNNING: &str = "==> Starting Serf agent...
     {TS} [INFO] serf: EventMemberJoin: n30 127.0.77.30
     {TS} [INFO] agent: Received event: member-join
 ";
+
+/// A handler's command line in `info`.
+const fn hidden(step: usize, from: &'static str, to: &'static str) -> Difference {
+    let reason = "what follows an equals sign may be a secret";
+    Difference { case: "info", step, from, to, exit: None, reason }
+}
 
 /// A mistake in JSON, whose place is told.
 const fn placed(step: usize, from: &'static str, to: &'static str) -> Difference {

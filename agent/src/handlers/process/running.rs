@@ -13,6 +13,7 @@ use uwasa_platform_runtime::process::{Child, Pid, Pipe, Scope};
 use super::Output;
 use crate::go::errors::os_text;
 use crate::handlers::background::{Background, Feeding, Left};
+use crate::handlers::script::Script;
 
 /// Drains the output of the background processes that [`Running::detach`] leaves.
 static DETACHED: LazyLock<Background> = LazyLock::new(Background::new);
@@ -145,7 +146,7 @@ impl Running {
     /// reader. `name` identifies the child in the log.
     pub fn detach(self, name: &str) {
         if let Some(output) = self.pipe {
-            DETACHED.take(Left { output, feeding: self.feeding }, name);
+            DETACHED.take(Left { output, feeding: self.feeding }, &Script::new(name));
         }
     }
 

@@ -109,3 +109,18 @@ fn scripts_inherit_nothing_that_is_the_agents_own() {
     let inherited = format!("wrote: 300\nSigBlk:\t{nothing}\nSigIgn:\t{nothing}\n0\n/bin/sh 0");
     assert!(log.contains(&inherited), "{log}");
 }
+
+#[test]
+fn a_setting_in_a_handler_s_line_reaches_only_the_script() {
+    let world = World::new(Wire::Plain);
+    let agent = agent(&world, &["user:x=TOKEN=hush; echo $TOKEN > DIR/got; exit 3"]);
+    agent.does(&["event", "-coalesce=false", "x"]);
+    let log = agent.process.wait_for_stdout("exit status 3\n");
+    assert_eq!(world.read("got"), "hush\n");
+    for text in [log, agent.does(&["info"])] {
+        assert!(text.contains("TOKEN=<hidden> echo") && !text.contains("hush"), "{text}");
+    }
+    let refused = world.agent(Kind::Ours, "b").handler("TOKEN=hush x.sh").run();
+    let said = format!("{refused:?}");
+    assert!(said.contains("invoking 'TOKEN=<hidden> x.sh'") && !said.contains("hush"), "{said}");
+}
