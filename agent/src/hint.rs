@@ -25,10 +25,6 @@ pub(crate) enum Hint {
     KeyringFile,
     /// The flag or key whose value is no duration.
     Duration(String),
-    /// A flag that begins with a typographic dash.
-    Dash(String),
-    /// A flag behind the first positional argument.
-    LateFlag(String),
     /// An unknown command, flag or key that resembles a known one.
     Misspelled {
         kind: &'static str,
@@ -101,15 +97,6 @@ impl fmt::Display for Hint {
             Self::Duration(name) => {
                 write!(f, "{name} takes a number with a unit, such as 500ms, 30s, 5m or 24h")
             }
-            Self::Dash(flag) => write!(
-                f,
-                "-{flag} is not read as a flag, because it begins with a typographic dash. Type it again with a hyphen (-)"
-            ),
-            Self::LateFlag(flag) => write!(
-                f,
-                "-{flag} is not read as a flag, because it follows an argument. Put flags first, quote values with spaces, and \
-                 write switches as -flag=true"
-            ),
         }
     }
 }

@@ -12,6 +12,7 @@ use uwasa_core::text::shown;
 use super::table::Entry;
 use crate::go::flags;
 use crate::hint::Hint;
+use crate::misread;
 
 /// The name under which the program was called.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -86,10 +87,11 @@ impl<'a> Call<'a> {
     ///
     /// # Errors
     ///
-    /// The words do not fit. All that is to be said is printed already: Go's line on standard error, and the help on
-    /// standard output. The command ends with the status that comes back.
+    /// The words do not fit, or would be [`misread`]. The error is printed already, in the first case with the help
+    /// on standard output. The command ends with the status that comes back.
     pub(crate) fn flags(&self, command: Command) -> Result<ArgMatches, ExitCode> {
         let hints = flags::hints(&command, self.words);
+        let misread = misread::check(&command, self.entry.arguments, self.words);
         let matches = flags::parse(command, self.words).map_err(|error| {
             if !error.0.is_empty() {
                 print_error(&format!("{error}\n"));
@@ -98,6 +100,12 @@ impl<'a> Call<'a> {
             let mark = if matches!(self.entry.name, "agent" | "run") { "==> " } else { "" };
             print(&format!("{mark}{}", self.help()));
             ExitCode::FAILURE
+        });
+        let matches = matches.and_then(|matches| {
+            misread.map(|()| matches).map_err(|error| {
+                print_error(&format!("Error: {error}\n"));
+                ExitCode::FAILURE
+            })
         });
         // Before the command runs, because some never end.
         hints.iter().for_each(Hint::print);

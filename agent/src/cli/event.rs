@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Command};
 
 use super::call::Call;
-use super::rpc::{self, Outcome, Stop};
+use super::message::name_and_payload;
+use super::rpc::{self, Outcome};
 use crate::go::flags;
 
 /// Its flags.
@@ -21,19 +22,10 @@ pub(super) fn run(call: &Call<'_>) -> ExitCode {
 
 /// `last`: the last word, which is the payload if there is one.
 async fn event(matches: &ArgMatches, last: &[u8]) -> Outcome {
-    let mut words = flags::words(matches);
-    let (name, payload) = match (words.next(), words.next(), words.next()) {
-        (None, ..) => return Err(Stop::Usage("An event name must be specified.")),
-        (Some(name), payload, None) => (name, payload),
-        _ => {
-            return Err(Stop::Usage(
-                "Too many command line arguments. Only a name and payload must be specified.",
-            ));
-        }
-    };
+    let (name, payload) = name_and_payload(matches, last, "An event name must be specified.")?;
     let coalesce = rpc::is_set(matches, "coalesce");
     let mut client = rpc::connect(matches).await?;
-    let sent = client.event(name, payload.map(|_| last), coalesce).await;
+    let sent = client.event(name, payload, coalesce).await;
     sent.map_err(rpc::failed("Error sending event"))?;
     rpc::say(format_args!("Event '{name}' dispatched! Coalescing enabled: {coalesce}"))?;
     Ok(())

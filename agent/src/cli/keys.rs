@@ -82,17 +82,21 @@ async fn keys(matches: &ArgMatches) -> Outcome {
 /// The one action that the flags ask for.
 fn request(matches: &ArgMatches) -> Result<KeyRequest<'_>, Stop> {
     let key = |flag| {
-        let mut keys = matches.get_many::<String>(flag)?;
-        if keys.len() > 1 {
-            rpc::remark(format_args!("-{flag} takes one key at a time: the last one given counts"));
+        let given = matches.get_many::<String>(flag).unwrap_or_default();
+        let mut keys = given.map(String::as_str).filter(|key| !key.is_empty());
+        let first = keys.next();
+        if keys.any(|key| Some(key) != first) {
+            return Err(Stop::Failed(format!(
+                "-{flag} takes one key at a time: run the command once for each key"
+            )));
         }
-        keys.next_back().map(String::as_str).filter(|key| !key.is_empty())
+        Ok(first)
     };
     let actions = [
         rpc::is_set(matches, "list").then_some(KeyRequest::List),
-        key("install").map(KeyRequest::Install),
-        key("use").map(KeyRequest::Use),
-        key("remove").map(KeyRequest::Remove),
+        key("install")?.map(KeyRequest::Install),
+        key("use")?.map(KeyRequest::Use),
+        key("remove")?.map(KeyRequest::Remove),
     ];
     let mut actions = actions.into_iter().flatten();
     match (actions.next(), actions.next()) {

@@ -16,6 +16,7 @@ mod keys;
 mod leave;
 mod manual;
 mod members;
+mod message;
 mod missing;
 mod monitor;
 mod names;
@@ -103,7 +104,7 @@ enum Decision<'a> {
 fn decide(words: &[String]) -> Decision<'_> {
     let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
     let help = words[..end].iter().any(|word| is_help(word));
-    let version = words.iter().any(|word| matches!(word.as_str(), "-v" | "--version"));
+    let version = words[..end].iter().any(|word| matches!(word.as_str(), "-v" | "--version"));
     let (before, command, after) =
         if version { (&words[..0], Some("version"), words) } else { split_at_command(words, end) };
     let Some(command) = command else { return Decision::Usage { help } };
@@ -147,6 +148,12 @@ mod tests {
         }
     }
 
+    /// Serf prints its version instead of sending the event.
+    #[test]
+    fn a_payload_behind_two_dashes_does_not_ask_for_the_version() {
+        assert_eq!(outcome("event -- deploy -v"), "run event -- deploy -v");
+    }
+
     /// Beyond the recorded transcripts; seen in Serf 0.9.4 as well.
     #[test]
     fn decisions_are_serf_s() {
@@ -169,10 +176,8 @@ mod tests {
             ("-x members -h", "help members"),
             ("-version members", "run members "),
             ("-x -v", "run version -x -v"),
-            ("-- -v", "run version -- -v"),
             ("bogus --version", "run version bogus --version"),
             ("-h -v", "help version"),
-            ("-- -h -v", "run version -- -h -v"),
             ("Members", "unknown"),
             ("run -h", "help run"),
             ("swarm -h", "help swarm"),

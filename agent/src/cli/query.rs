@@ -9,6 +9,7 @@ use uwasa_core::text::shown;
 
 use super::call::Call;
 use super::either::Search;
+use super::message::name_and_payload;
 use super::missing::{Heard, Missing, audience};
 use super::names::strangers;
 use super::output::encode;
@@ -47,16 +48,7 @@ async fn query(matches: &ArgMatches, last: &[u8]) -> Outcome {
 async fn ask(matches: &ArgMatches, last: &[u8]) -> Outcome {
     let tags = Search::Part.by_key(&rpc::pairs(matches, "tag")?);
     let nodes = rpc::list(matches, "node");
-    let mut words = flags::words(matches);
-    let (name, payload) = match (words.next(), words.next(), words.next()) {
-        (None, ..) => return Err(Stop::Usage("A query name must be specified.")),
-        (Some(name), payload, None) => (name, payload),
-        _ => {
-            return Err(Stop::Usage(
-                "Too many command line arguments. Only a name and payload must be specified.",
-            ));
-        }
-    };
+    let (name, payload) = name_and_payload(matches, last, "A query name must be specified.")?;
     let integer = |flag| matches.get_one::<i64>(flag).copied().unwrap_or_default();
     let Ok(relay_factor) = u8::try_from(integer("relay-factor")) else {
         return Err(Stop::Failed("Relay factor must be between 0 and 255".to_owned()));
@@ -69,7 +61,7 @@ async fn ask(matches: &ArgMatches, last: &[u8]) -> Outcome {
     }
     let query = Query {
         name,
-        payload: payload.map(|_| last),
+        payload,
         nodes: &nodes,
         tags: Some(&tags),
         ack,

@@ -16,7 +16,7 @@ use uwasa_core::keyring::{Key, Keyring};
 use super::call::{Call, print_error};
 use crate::config::resolve;
 use crate::go;
-use crate::go::flags::{self, duration, integer, list, switch, text};
+use crate::go::flags::{duration, integer, list, switch, text};
 use crate::log;
 use crate::swarm::layout::{PORT, free_base};
 use crate::swarm::plan::{self, Action, NODES_MAX, Plan, Rpc, Whom};
@@ -126,12 +126,6 @@ fn read(matches: &ArgMatches) -> Result<(Plan, usize), Vec<String>> {
     let base = base(&mut reader, nodes, has_rpc);
     let contacts = reader.number("contacts", 3, 1, 64);
     let churn = reader.number("churn", 0, 0, 60_000);
-    let words: Vec<&str> = flags::words(matches).collect();
-    if !words.is_empty() {
-        reader
-            .problems
-            .push(format!("unexpected arguments {:?}: swarm takes only flags", words.join(" ")));
-    }
     let (join_every, join_after) = (reader.time("join-every"), reader.time("join-after"));
     let duration = reader.time("duration").filter(|duration| !duration.is_zero());
     let rpc = Rpc { first: reader.text("rpc-addr").map(str::to_owned), all: has_rpc };

@@ -8,6 +8,7 @@ use super::{
     agent, event, force_leave, handlers, info, join, keygen, keys, leave, manual, members, monitor,
     query, reachability, rtt, swarm, tags, version, why,
 };
+use crate::misread::Arguments;
 
 /// A command.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +23,8 @@ pub(super) struct Entry {
     pub(super) run: fn(&Call<'_>) -> ExitCode,
     /// Whether Serf has it too. The others work under every name, but are listed only under the own name or on a terminal.
     pub(super) serf: bool,
+    /// Whether words may follow its flags.
+    pub(super) arguments: Arguments,
 }
 
 impl PartialEq for Entry {
@@ -39,7 +42,11 @@ impl Entry {
         help: Help,
         run: fn(&Call<'_>) -> ExitCode,
     ) -> Self {
-        Self { name, synopsis, help, run, serf: true }
+        Self { name, synopsis, help, run, serf: true, arguments: Arguments::None }
+    }
+
+    const fn with_arguments(self) -> Self {
+        Self { arguments: Arguments::Taken, ..self }
     }
 
     const fn beyond_serf(self) -> Self {
@@ -54,22 +61,25 @@ pub(super) fn find(name: &str) -> Option<&'static Entry> {
 
 pub(super) static ENTRIES: &[Entry] = &[
     Entry::new("agent", "Runs a Serf agent", help::AGENT, agent::run),
-    Entry::new("event", "Send a custom event through the Serf cluster", help::EVENT, event::run),
+    Entry::new("event", "Send a custom event through the Serf cluster", help::EVENT, event::run)
+        .with_arguments(),
     Entry::new(
         "force-leave",
         "Forces a member of the cluster to enter the \"left\" state",
         help::FORCE_LEAVE,
         force_leave::run,
-    ),
+    )
+    .with_arguments(),
     Entry::new(
         "handlers",
         "Installs ready-made event handler scripts",
         help::HANDLERS,
         handlers::run,
     )
+    .with_arguments()
     .beyond_serf(),
     Entry::new("info", "Provides debugging information for operators", help::INFO, info::run),
-    Entry::new("join", "Tell Serf agent to join cluster", help::JOIN, join::run),
+    Entry::new("join", "Tell Serf agent to join cluster", help::JOIN, join::run).with_arguments(),
     Entry::new("keygen", "Generates a new encryption key", help::KEYGEN, keygen::run),
     Entry::new(
         "keys",
@@ -89,19 +99,24 @@ pub(super) static ENTRIES: &[Entry] = &[
         help::MANUAL,
         manual::run,
     )
+    .with_arguments()
     .beyond_serf(),
     Entry::new("members", "Lists the members of a Serf cluster", help::MEMBERS, members::run),
     Entry::new("monitor", "Stream logs from a Serf agent", help::MONITOR, monitor::run),
-    Entry::new("query", "Send a query to the Serf cluster", help::QUERY, query::run),
+    Entry::new("query", "Send a query to the Serf cluster", help::QUERY, query::run)
+        .with_arguments(),
     Entry::new("reachability", "Test network reachability", help::REACHABILITY, reachability::run),
-    Entry::new("rtt", "Estimates network round trip time between nodes", help::RTT, rtt::run),
+    Entry::new("rtt", "Estimates network round trip time between nodes", help::RTT, rtt::run)
+        .with_arguments(),
     Entry::new("run", "Runs an agent; the same as \"agent\"", help::AGENT, agent::run)
         .beyond_serf(),
     Entry::new("swarm", "Runs a cluster of many agents on this machine", help::SWARM, swarm::run)
         .beyond_serf(),
     Entry::new("tags", "Modify tags of a running Serf agent", help::TAGS, tags::run),
     Entry::new("version", "Prints the Serf version", help::VERSION, version::run),
-    Entry::new("why", "Explains the agent's view of a member", help::WHY, why::run).beyond_serf(),
+    Entry::new("why", "Explains the agent's view of a member", help::WHY, why::run)
+        .with_arguments()
+        .beyond_serf(),
 ];
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::driver::FlightSettings;
 use crate::go::duration;
 use crate::go::flags::{DURATION, FlagError, hints, integer, list, parse, switch, text, undefined};
 use crate::hint::Hint;
+use crate::misread::{self, Arguments};
 
 /// What the command line says.
 #[derive(Debug)]
@@ -47,7 +48,8 @@ fn command() -> Command {
 /// Go's text for the first word that is no flag of the agent.
 pub(super) fn read(words: &[String]) -> Result<Flags, FlagError> {
     let matches = parse(command(), words)?;
-    let mut problems = Vec::new();
+    let misread = misread::check(&command(), Arguments::None, words);
+    let mut problems = Vec::from_iter(misread.err().map(|error| format!("Error: {error}")));
     let mut config = plain_flags(&matches);
     for tag in many(&matches, "tag") {
         match tag.split_once('=') {
@@ -198,8 +200,6 @@ mod tests {
             "-disable-compression",
             "-handler-timeout=2s",
             "-mdns-disable-ipv6",
-            "rest",
-            "-node=x",
         ]);
         assert_eq!(flags.config.node_name, "n");
         assert_eq!(flags.config.tags["a"], "d");

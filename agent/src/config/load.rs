@@ -23,7 +23,7 @@ pub(crate) struct Loaded {
     pub flight: Option<FlightSettings>,
     /// What the user is warned of.
     pub warnings: Vec<String>,
-    /// Flags that had no effect.
+    /// Remedies for what has had no effect.
     pub hints: Vec<Hint>,
 }
 

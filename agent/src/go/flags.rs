@@ -92,10 +92,11 @@ pub fn parse(command: Command, words: &[String]) -> Result<ArgMatches, FlagError
         .disable_help_flag(true)
         .disable_version_flag(true)
         .args_override_self(true);
-    let (clap_words, misfit) = translate(&command, words);
-    // A bad value that clap finds stands before the word that ended the translation.
-    let matches = command.try_get_matches_from_mut(clap_words).map_err(|error| describe(&error))?;
-    match misfit {
+    let split = Split::of(&command, words);
+    // A bad value that clap finds stands before the word that does not fit.
+    let matches =
+        command.try_get_matches_from_mut(split.for_clap()).map_err(|error| describe(&error))?;
+    match split.misfit {
         Some((_, error)) => Err(error),
         None => Ok(matches),
     }
@@ -106,13 +107,12 @@ pub fn words(matches: &ArgMatches) -> impl ExactSizeIterator<Item = &str> {
     matches.get_many::<String>(WORDS).unwrap_or_default().map(String::as_str)
 }
 
-/// The remedies for a misspelled flag, for invalid durations, and for flags that [`parse`] takes as positional words.
+/// The remedies for a misspelled flag and for invalid durations.
 pub(crate) fn hints(command: &Command, words: &[String]) -> Vec<Hint> {
     let find = |name: &str| command.get_arguments().find(|arg| arg.get_long() == Some(name));
-    let (translated, _) = translate(command, words);
-    let (mut rest, mut hints) = (translated.iter(), Vec::new());
-    // The `--` behind the flags ends this loop.
-    for (name, value) in rest.by_ref().map_while(|flag| flag[2..].split_once('=')) {
+    let mut hints = Vec::new();
+    for (name, value) in Split::of(command, words).flags {
+        let value = value.text();
         let is_duration =
             find(name).and_then(Arg::get_value_names).is_some_and(|it| it == [DURATION]);
         if is_duration && !value.is_empty() && go_duration::parse(value).is_err() {
@@ -124,26 +124,12 @@ pub(crate) fn hints(command: &Command, words: &[String]) -> Vec<Hint> {
         let meant = nearest(&name.replace('_', "-"), &known);
         hints.extend(meant.map(|meant| Hint::misspelled_flag(name, meant)));
     }
-    if words[..words.len() - rest.len()].last().is_some_and(|word| word == "--") {
-        return hints;
-    }
-    for word in rest {
-        let flag = word.split_once('=').map_or(word.as_str(), |(flag, _)| flag);
-        let name = flag.trim_start_matches(is_dash);
-        // Other commands take payloads, which may look like flags of another program.
-        let is_stray =
-            command.get_name() == "agent" && name.starts_with(|c: char| c.is_ascii_lowercase());
-        if name != flag && (is_stray || find(name).is_some()) {
-            let hint = if flag.is_ascii() { Hint::LateFlag } else { Hint::Dash };
-            hints.push(hint(name.to_owned()));
-        }
-    }
     hints
 }
 
 /// The name of the flag at which [`parse`] stops because `command` does not have it.
 pub(crate) fn undefined<'a>(command: &Command, words: &'a [String]) -> Option<&'a str> {
-    let (word, _) = translate(command, words).1?;
+    let (word, _) = Split::of(command, words).misfit?;
     let name = word.split_once('=').map_or(word, |(flag, _)| flag).trim_start_matches('-');
     let is_defined = command.get_arguments().any(|arg| arg.get_long() == Some(name));
     (!is_defined && !matches!(name, "h" | "help")).then_some(name)
@@ -154,39 +140,72 @@ pub(crate) fn is_dash(c: char) -> bool {
     matches!(c, '-' | '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{ff0d}')
 }
 
-/// The words in the one form that clap understands without doubt, `--name=value … -- word …`, up to the first word that
-/// does not fit. That word is returned with its error.
-fn translate<'a>(
-    command: &Command,
-    words: &'a [String],
-) -> (Vec<String>, Option<(&'a str, FlagError)>) {
-    let mut translated = Vec::with_capacity(words.len() + 1);
-    let mut rest = words.iter();
-    loop {
-        let before = rest.as_slice();
-        let Some(word) = rest.next() else { break };
-        if word == "--" {
-            break;
-        }
-        if word.len() < 2 || !word.starts_with('-') {
-            rest = before.iter();
-            break;
-        }
-        match translate_flag(command, word, &mut rest) {
-            Ok(flag) => translated.push(flag),
-            Err(error) => return (translated, Some((word, error))),
-        }
-    }
-    translated.push("--".to_owned());
-    translated.extend(rest.cloned());
-    (translated, None)
+/// How a flag got its value.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Value<'a> {
+    /// `-name=value`
+    Attached(&'a str),
+    /// `-name value`
+    NextWord(&'a str),
+    /// `-name`, which only a switch may be.
+    Omitted,
 }
 
-fn translate_flag<'a>(
+impl<'a> Value<'a> {
+    fn text(self) -> &'a str {
+        match self {
+            Self::Attached(text) | Self::NextWord(text) => text,
+            Self::Omitted => "true",
+        }
+    }
+}
+
+/// A command line as Go divides it.
+#[derive(Debug, Default)]
+pub(crate) struct Split<'a> {
+    /// The flags by name, up to the first word that does not fit.
+    pub(crate) flags: Vec<(&'a str, Value<'a>)>,
+    /// Whether `--` has ended the flags.
+    pub(crate) has_double_dash: bool,
+    /// The positional words.
+    pub(crate) arguments: &'a [String],
+    /// The first word that does not fit, with its error.
+    misfit: Option<(&'a str, FlagError)>,
+}
+
+impl<'a> Split<'a> {
+    pub(crate) fn of(command: &Command, words: &'a [String]) -> Self {
+        let (mut flags, mut rest) = (Vec::new(), words.iter());
+        loop {
+            let arguments = rest.as_slice();
+            let Some(word) = rest.next().filter(|it| it.len() > 1 && it.starts_with('-')) else {
+                return Self { flags, arguments, ..Self::default() };
+            };
+            if word == "--" {
+                let arguments = rest.as_slice();
+                return Self { flags, has_double_dash: true, arguments, misfit: None };
+            }
+            match read_flag(command, word, &mut rest) {
+                Ok(flag) => flags.push(flag),
+                Err(error) => {
+                    return Self { flags, misfit: Some((word, error)), ..Self::default() };
+                }
+            }
+        }
+    }
+
+    /// The words in the one form that clap understands without doubt: `--name=value … -- word …`.
+    fn for_clap(&self) -> Vec<String> {
+        let flags = self.flags.iter().map(|(name, value)| format!("--{name}={}", value.text()));
+        flags.chain(["--".to_owned()]).chain(self.arguments.iter().cloned()).collect()
+    }
+}
+
+fn read_flag<'a>(
     command: &Command,
-    word: &str,
+    word: &'a str,
     rest: &mut impl Iterator<Item = &'a String>,
-) -> Result<String, FlagError> {
+) -> Result<(&'a str, Value<'a>), FlagError> {
     let body = word.strip_prefix("--").unwrap_or(&word[1..]);
     if body.is_empty() || body.starts_with(['-', '=']) {
         return Err(FlagError(format!("bad flag syntax: {word}")));
@@ -202,11 +221,13 @@ fn translate_flag<'a>(
         }));
     };
     let value = match value {
-        Some(value) => value,
-        None if is_boolean(flag) => "true",
-        None => rest.next().ok_or_else(|| FlagError(format!("flag needs an argument: -{name}")))?,
+        Some(value) => Value::Attached(value),
+        None if is_boolean(flag) => Value::Omitted,
+        None => Value::NextWord(
+            rest.next().ok_or_else(|| FlagError(format!("flag needs an argument: -{name}")))?,
+        ),
     };
-    Ok(format!("--{name}={value}"))
+    Ok((name, value))
 }
 
 /// Only [`switch`] makes flags whose value may be left out.

@@ -30,14 +30,7 @@ fn commands_name_the_remedy() {
     check(&format!("unix:{}", world.path("none").display()), "members", 1, &["as its user"]);
     check(&agent.ip.to_string(), "members", 1, &["must be HOST:PORT"]);
     for (line, code, expected) in [
-        ("members –status=alive", 0, &["-status is not read as a flag, because it begins"][..]),
-        ("members -detailed true -rpc-auth=hush", 0, &["-rpc-auth is not read"]),
-        ("members -name –status", 0, &[]),
-        ("event deploy --coalesce=false", 0, &["because it follows an argument"]),
-        ("event -- deploy -coalesce=false", 0, &[]),
-        ("event cool -5", 0, &[]),
-        ("event coalesce", 0, &[]),
-        ("query -timeout 5 load", 1, &["-timeout takes a number with a unit"]),
+        ("query -timeout 5 load", 1, &["-timeout takes a number with a unit"][..]),
         ("memebrs", 127, &[r#"no command "memebrs". Did you mean "members"?"#]),
         ("bogus", 127, &[]),
         ("members -rpc_auth=hush", 1, &[r#"no flag "-rpc_auth". Did you mean "-rpc-auth"?"#]),
@@ -88,10 +81,9 @@ fn a_refused_start_names_the_remedy() {
         ("-iface=none0", &["no interface \"none0\". Use one of: lo"]),
         ("-encrypt=hush", &["serf keygen"]),
         ("-encrypt=hush!", &["serf keygen"]),
-        ("-retry-interval=5 —encrypt=hush", &["-retry-interval takes", "typographic dash"]),
+        ("-retry-interval=5", &["-retry-interval takes"]),
         (&file, &["reconnect_timeout takes"]),
         (&file.replace("-config-file", "-keyring-file"), &["JSON list"]),
-        ("-profile=none stray -encrpyt=hush", &["-encrpyt is not read"]),
         ("-profile=none", &[]),
         ("-encrpyt=hush", &[r#"Did you mean "-encrypt"?"#]),
         ("-retry_join=hush", &[r#"Did you mean "-retry-join"?"#]),
@@ -100,17 +92,6 @@ fn a_refused_start_names_the_remedy() {
     ] {
         check("", &format!("agent -bind={} {flags}", world.empty_ip()), 1, expected);
     }
-}
-
-#[test]
-fn an_agent_that_starts_reports_an_ignored_flag() {
-    let world = World::new(Wire::Plain);
-    let ip = world.empty_ip();
-    let mut serf = Command::new(Ours.program());
-    serf.args(["agent", &format!("-bind={ip}"), &format!("-rpc-addr={ip}:7373"), "–encrypt=x"]);
-    let agent = uwasa_testkit::process::Process::start(&mut serf);
-    wait_for("it runs", || agent.stdout().contains("running!").then_some(()));
-    wait_for("the hint", || agent.stderr().contains("-encrypt is not read").then_some(()));
 }
 
 #[test]

@@ -21,6 +21,8 @@ mod handlers;
 #[cfg(target_os = "linux")]
 mod hints;
 #[cfg(target_os = "linux")]
+mod misread;
+#[cfg(target_os = "linux")]
 mod mixed;
 mod portable;
 #[cfg(target_os = "linux")]

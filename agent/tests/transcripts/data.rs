@@ -34,9 +34,42 @@ pub(crate) struct Step {
 /// `cli-files.json`: per case the files it was given and the further captures, by label in the order taken.
 pub(crate) type Files = BTreeMap<String, BTreeMap<String, Vec<String>>>;
 
+/// How a command line is typed so that it says what Serf has made of it.
+enum Retyped {
+    /// Without its last words, which Serf has ignored.
+    Without(usize),
+    /// With `--` before its arguments, one of which looks like a flag.
+    Separated,
+}
+
+/// The steps whose command lines this project's program refuses, as `it/misread.rs` tests. They are replayed as Serf has read them.
+const RETYPED: [(&str, usize, Retyped); 11] = [
+    ("agent-banner", 14, Retyped::Without(3)),
+    ("event", 6, Retyped::Separated),
+    ("event", 12, Retyped::Separated),
+    ("flag-errors", 3, Retyped::Without(1)),
+    ("force-leave", 8, Retyped::Separated),
+    ("help-forms", 4, Retyped::Without(1)),
+    ("info", 2, Retyped::Without(1)),
+    ("keys", 17, Retyped::Without(1)),
+    ("members-text", 5, Retyped::Without(3)),
+    ("reachability", 2, Retyped::Without(1)),
+    ("tags", 8, Retyped::Without(2)),
+];
+
 pub(crate) fn recorded() -> &'static Recorded {
-    static PARSED: LazyLock<Recorded> =
-        LazyLock::new(|| serde_json::from_str(include_str!("../data/cli.json")).unwrap());
+    static PARSED: LazyLock<Recorded> = LazyLock::new(|| {
+        let mut all: Recorded = serde_json::from_str(include_str!("../data/cli.json")).unwrap();
+        for (name, step, retyped) in RETYPED {
+            let case = all.cases.iter_mut().find(|it| it.case == name).unwrap();
+            let argv = &mut case.steps[step].argv;
+            match retyped {
+                Retyped::Without(words) => argv.truncate(argv.len() - words),
+                Retyped::Separated => argv.insert(1, "--".to_owned()),
+            }
+        }
+        all
+    });
     &PARSED
 }
 

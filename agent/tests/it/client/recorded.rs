@@ -141,7 +141,11 @@ fn unusual_answers_are_understood_as_by_serf_s_client() {
     // Line breaks in texts of others: Serf prints them, and a member can forge rows of a table.
     const BREAKS: [&str; 3] = ["keys install err msgs", "members odd", "members odd detailed"];
     let in_rows = |talk: &Conversation| !BREAKS.contains(&talk.name.as_str());
-    let wanted = |talk: &Conversation| can_be_timed(talk) && filters_once(talk) && in_rows(talk);
+    // Serf ignores the name in `leave a`, and stops the local agent.
+    let is_run = |talk: &Conversation| talk.name != "leave args";
+    let wanted = |talk: &Conversation| {
+        can_be_timed(talk) && filters_once(talk) && in_rows(talk) && is_run(talk)
+    };
     replay_all(ODD, wanted, 100);
 }
 
