@@ -115,8 +115,8 @@ fn a_rolling_upgrade_may_skip_a_release() {
 
 fn upgrade_under_writes(release: &str) {
     let Some((mut cluster, _)) = old_cluster(release, |_| {}) else { return };
-    // 0.1.6 has today's protocol level.
-    let has_same_level = ask(&cluster.agents[0], "/v1/agent/version").text().contains("0.1.6");
+    // The last release has today's protocol level.
+    let has_same_level = ask(&cluster.agents[0], "/v1/agent/version").text().contains("0.1.7");
     let (is_over, acknowledged) = (&AtomicBool::new(false), &Mutex::default());
     let ips: Vec<Ipv4Addr> = cluster.agents.iter().map(|agent| agent.ip).collect();
     scope(|scope| {
@@ -213,6 +213,11 @@ fn three_servers_of_release_0276b56_open_with_their_acls() {
 #[test]
 fn three_servers_of_release_ea5fd5c_open_with_their_acls() {
     open_three_servers("release-ea5fd5c");
+}
+
+#[test]
+fn three_servers_of_release_7f95b1be_open_with_their_acls() {
+    open_three_servers("release-7f95b1be");
 }
 
 fn open_three_servers(fixture: &str) {

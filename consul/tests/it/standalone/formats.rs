@@ -248,6 +248,14 @@ fn release_ea5fd5c_opens_completely() {
 }
 
 #[test]
+fn release_7f95b1be_opens_completely() {
+    assert_opens_with_acls("release-7f95b1be", |agent| {
+        assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "7f95b1be");
+        assert_logins_of_format_9(agent);
+    });
+}
+
+#[test]
 fn release_b87b5c2_opens_completely() {
     assert_opens_with_acls("release-b87b5c2", |agent| {
         assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "b87b5c2");
