@@ -98,7 +98,8 @@ async fn send(http: &Http, agent: &RunningAgent, change: Change) {
     let (body, settings) = (change.json.into(), agent.tls.settings());
     let tls = settings.client(http.tls_skip_verify);
     let fetch = Fetch { method, url, headers, body, follow: true, tls };
-    let url = http_client::redacted(url);
+    // The path of a chat service's webhook is its secret, and the log has more readers than the configuration.
+    let url = http_client::without_path(url);
     match tokio::time::timeout(*timeout, http_client::fetch(&fetch)).await {
         Ok(Ok(answer)) if (200..300).contains(&answer.status) => {}
         Ok(Ok(answer)) => {

@@ -21,8 +21,8 @@ use crate::stream::Stream;
 use crate::tls::{self, TlsClient, TlsError};
 pub(crate) use dial::{DialError, connect, resolve};
 pub(crate) use proxy::Proxy;
-pub(crate) use request::redacted;
 use request::{Request, RequestError};
+pub(crate) use request::{redacted, without_path};
 
 /// Most redirects that are followed.
 const REDIRECTS_MAX: usize = 10;
@@ -123,7 +123,8 @@ pub(crate) async fn follow(
         let Some(location) = response.headers().get("location").filter(|_| is_redirect) else {
             return Ok(response);
         };
-        if !request.redirect(status, &String::from_utf8_lossy(location.as_bytes()))? {
+        let location = String::from_utf8_lossy(location.as_bytes());
+        if !request.redirect(status, &location, !body.is_empty())? {
             body.clear();
         }
     }

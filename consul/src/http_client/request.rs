@@ -9,16 +9,9 @@ use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use url::{Position, Url};
 use uwasa_catalog::http::target::decode;
 
-/// Headers that are meant for one origin, and do not follow a redirect to another.
-const ORIGIN_BOUND: [&str; 7] = [
-    "authorization",
-    "cookie",
-    "cookie2",
-    "host",
-    "proxy-authorization",
-    "www-authenticate",
-    "x-consul-token",
-];
+/// A header whose name contains one of these carries a credential, such as `Authorization`, `X-Vault-Token` or `X-Api-Key`.
+const CREDENTIALS: [&str; 7] =
+    ["auth", "cookie", "credential", "key", "password", "secret", "token"];
 
 /// Why a request cannot be made.
 #[derive(Debug, thiserror::Error)]
@@ -35,6 +28,8 @@ pub(crate) enum RequestError {
     Header(String),
     #[error("invalid redirect to {0:?}")]
     Location(String),
+    #[error("the redirect from HTTPS to HTTP would send the body unencrypted")]
+    Downgrade,
 }
 
 /// A request without its body.
@@ -58,6 +53,20 @@ pub(crate) fn redacted(url: &str) -> Cow<'_, str> {
         Some((user, _)) => format!("{scheme}://{user}:***{}", &rest[at..]).into(),
         None => url.into(),
     }
+}
+
+/// A URL without its password, path and query, for logs. That of a Unix socket stays whole.
+pub(crate) fn without_path(url: &str) -> Cow<'_, str> {
+    let Some((scheme, rest)) = url.split_once("://").filter(|(scheme, _)| *scheme != "unix") else {
+        return url.into();
+    };
+    let length = rest.find(['/', '?', '#']).unwrap_or(rest.len());
+    redacted(&url[..scheme.len() + "://".len() + length])
+}
+
+/// Whether a header is meant for one origin, and must not follow a redirect to another.
+fn is_origin_bound(name: &HeaderName) -> bool {
+    name == header::HOST || CREDENTIALS.iter().any(|word| name.as_str().contains(word))
 }
 
 /// Parses a URL, with the two forms that Go accepts and browsers do not: no host before the port, and an IPv6 zone.
@@ -162,21 +171,31 @@ impl Request {
     }
 
     /// Becomes the request that a redirect asks for. Returns whether the body is sent again.
-    pub(super) fn redirect(&mut self, status: u16, location: &str) -> Result<bool, RequestError> {
+    pub(super) fn redirect(
+        &mut self,
+        status: u16,
+        location: &str,
+        has_body: bool,
+    ) -> Result<bool, RequestError> {
         let next = self.url.join(location);
         let next = next.map_err(|_| RequestError::Location(location.to_owned()))?;
+        let keeps_body = matches!(status, 307 | 308);
+        if has_body && keeps_body && (self.url.scheme(), next.scheme()) == ("https", "http") {
+            return Err(RequestError::Downgrade);
+        }
         let is_same_host = next.host() == self.url.host();
         let is_upgrade = is_same_host
             && (self.url.scheme(), self.url.port()) == ("http", None)
             && (next.scheme(), next.port()) == ("https", None);
         if next.origin() != self.url.origin() && !is_upgrade {
-            ORIGIN_BOUND.into_iter().for_each(|name| drop(self.headers.remove(name)));
+            let bound: Vec<_> =
+                self.headers.keys().filter(|it| is_origin_bound(it)).cloned().collect();
+            bound.into_iter().for_each(|name| drop(self.headers.remove(name)));
             self.socket = None;
         }
         self.zone = self.zone.take().filter(|_| is_same_host);
         self.url = next;
         self.accept_url()?;
-        let keeps_body = matches!(status, 307 | 308);
         if !keeps_body && self.method != Method::HEAD {
             self.method = Method::GET;
         }
@@ -196,7 +215,13 @@ mod tests {
 
     #[test]
     fn credentials_do_not_follow_a_redirect_to_another_origin() {
-        let headers = [("Cookie", "c"), ("Host", "shop"), ("X-Consul-Token", "t"), ("X-Own", "1")];
+        let headers = [
+            ("Cookie", "c"),
+            ("Host", "shop"),
+            ("X-Consul-Token", "t"),
+            ("X-Api-Key", "k"),
+            ("X-Own", "1"),
+        ];
         for (from, location, stay) in [
             ("http://u:p@a/x/", "y", true),
             ("http://u:p@a/", "http://A:80/y", true),
@@ -207,9 +232,9 @@ mod tests {
             ("https://u:p@a/", "http://a/", false),
         ] {
             let mut request = request(from, &headers);
-            request.redirect(307, location).expect("it is valid");
-            assert_eq!(request.headers.len(), if stay { 5 } else { 1 }, "{from} to {location}");
-            request.redirect(307, "http://a/back").expect("it is valid");
+            request.redirect(307, location, false).expect("it is valid");
+            assert_eq!(request.headers.len(), if stay { 6 } else { 1 }, "{from} to {location}");
+            request.redirect(307, "http://a/back", false).expect("it is valid");
             assert!(stay || request.headers.len() == 1, "{location}: they do not come back");
         }
     }
@@ -218,12 +243,34 @@ mod tests {
     fn a_redirect_leads_to_http_only_and_303_drops_the_body() {
         let mut request = request("http://a/", &[]);
         assert!(
-            request.redirect(308, "/b").expect("it is valid") && request.method == Method::POST
+            request.redirect(308, "/b", false).expect("it is valid")
+                && request.method == Method::POST
         );
         assert!(
-            !request.redirect(303, "/c").expect("it is valid") && request.method == Method::GET
+            !request.redirect(303, "/c", false).expect("it is valid")
+                && request.method == Method::GET
         );
-        assert!(matches!(request.redirect(302, "unix:///s:/x"), Err(RequestError::Scheme(_))));
+        assert!(matches!(
+            request.redirect(302, "unix:///s:/x", false),
+            Err(RequestError::Scheme(_))
+        ));
+    }
+
+    #[test]
+    fn a_body_does_not_follow_a_redirect_from_https_to_http() {
+        let follows = |status, location, has_body| {
+            request("https://a/", &[]).redirect(status, location, has_body).is_ok()
+        };
+        assert!(!follows(307, "http://a/", true) && !follows(308, "http://b/", true));
+        assert!(follows(307, "https://b/", true) && follows(307, "http://a/", false));
+        assert!(follows(302, "http://a/", true), "this redirect drops the body");
+    }
+
+    #[test]
+    fn the_secret_path_of_a_webhook_is_not_logged() {
+        assert_eq!(without_path("https://u:p@a:1/hooks/secret"), "https://u:***@a:1");
+        assert_eq!(without_path("http://a?key=secret"), "http://a");
+        assert_eq!(without_path("unix:///run/s:/x"), "unix:///run/s:/x");
     }
 
     #[test]

@@ -47,7 +47,7 @@ pub(crate) fn read(all: &[Value]) -> Result<Vec<WatchDefinition>, WatchError> {
 /// A definition as errors show it.
 fn without_secrets(definition: &Value) -> Value {
     let mut shown = definition.clone();
-    for pointer in ["/token", "/http_handler_config/header"] {
+    for pointer in ["/token", "/http_handler_config/header", "/http_handler_config/0/header"] {
         shown.pointer_mut(pointer).into_iter().for_each(|secret| *secret = HIDDEN.into());
     }
     shown

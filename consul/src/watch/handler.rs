@@ -49,7 +49,9 @@ impl Handler {
             }
             None => Vec::new(),
         };
-        let (line, token) = (line?, token?);
+        let line = line?;
+        // The token is for the watch's reads. A handler never gets it.
+        token?;
         match (kind?.as_deref().unwrap_or("script"), http) {
             ("script", Some(_)) => Err(WatchError::NotHttp),
             ("script", None) => match (line, args.is_empty()) {
@@ -59,7 +61,7 @@ impl Handler {
                 (None, true) => Err(WatchError::NoHandler),
             },
             ("http", _) if line.is_some() || !args.is_empty() => Err(WatchError::HttpAndScript),
-            ("http", Some(http)) => Http::read(&http, token).map(Self::Http),
+            ("http", Some(http)) => Http::read(&http).map(Self::Http),
             ("http", None) => Err(WatchError::NoHandler),
             (other, _) => Err(WatchError::UnknownHandlerType(other.to_owned())),
         }
@@ -86,7 +88,7 @@ fn headers(header: &Value) -> Result<Vec<(String, String)>, WatchError> {
 }
 
 impl Http {
-    fn read(config: &Value, token: Option<String>) -> Result<Self, WatchError> {
+    fn read(config: &Value) -> Result<Self, WatchError> {
         let mut keys = object("http_handler_config", config)?;
         let url = text(&mut keys, "path")?.ok_or(WatchError::NoPath)?;
         if !url::Url::parse(&url).is_ok_and(|url| matches!(url.scheme(), "http" | "https" | "unix"))
@@ -107,13 +109,8 @@ impl Http {
         };
         let header = keys.remove("header").filter(|header| !header.is_null());
         let mut headers = header.as_ref().map(headers).transpose()?.unwrap_or_default();
-        let content_type = ("Content-Type", "application/json".to_owned());
-        for (name, value) in
-            token.map(|token| ("X-Consul-Token", token)).into_iter().chain([content_type])
-        {
-            if !headers.iter().any(|(given, _)| given.eq_ignore_ascii_case(name)) {
-                headers.push((name.to_owned(), value));
-            }
+        if !headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("Content-Type")) {
+            headers.push(("Content-Type".to_owned(), "application/json".to_owned()));
         }
         let tls_skip_verify = switch(&mut keys, "tls_skip_verify")?;
         refuse_rest(&keys).map_err(|error| WatchError::InHttpConfig(Box::new(error)))?;
@@ -147,8 +144,7 @@ mod tests {
             "path": "http://h/", "method": "PUT", "timeout": "3s", "tls_skip_verify": true,
             "header": {"content-type": "text/plain", "x": ["y", "z"]},
         });
-        let headers =
-            [("content-type", "text/plain"), ("x", "y"), ("x", "z"), ("X-Consul-Token", "t")];
+        let headers = [("content-type", "text/plain"), ("x", "y"), ("x", "z")];
         let want = Handler::Http(Http {
             url: "http://h/".to_owned(),
             method: "PUT".to_owned(),
@@ -158,6 +154,13 @@ mod tests {
         });
         assert_eq!(handler(&http(&config)).as_ref(), Ok(&want));
         assert_eq!(handler(&http(&json!([config]))), Ok(want));
+    }
+
+    #[test]
+    fn the_token_of_a_watch_is_not_sent_to_its_handler() {
+        let found = handler(&http(&json!({"path": "http://h/"})));
+        let Ok(Handler::Http(Http { headers, .. })) = found else { panic!("{found:?}") };
+        assert_eq!(headers, [("Content-Type".to_owned(), "application/json".to_owned())]);
     }
 
     #[test]
