@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use super::error::{Error, InvalidRule};
+use super::shared_issuers;
 use crate::acl::names::{is_identity_name, is_valid_name, shown};
 use crate::acl::{BindingRule, Grants, NodeIdentity, ServiceIdentity, Template, TemplatedPolicy};
 use crate::filter::schema::Kind;
@@ -126,12 +127,20 @@ fn pattern(rule: &BindingRule) -> Result<Pattern<'_>, InvalidRule> {
     }
 }
 
+/// Whether a rule has no selector. One that was restored from Consul may have only white space.
+pub(super) fn admits_all(rule: &BindingRule) -> bool {
+    rule.selector.trim().is_empty()
+}
+
 /// Checks a rule that is about to be written.
 pub(super) fn check_rule(rule: &BindingRule, config: &Config) -> Result<(), InvalidRule> {
     if Filter::parse(&rule.selector, &SCHEMA).map_err(InvalidRule::Selector)?.is_empty()
         && !rule.selector.is_empty()
     {
         return Err(InvalidRule::BlankSelector);
+    }
+    if let Some(issuer) = shared_issuers::of_method(config).filter(|_| admits_all(rule)) {
+        return Err(InvalidRule::SharedIssuer(issuer));
     }
     let (field, is_valid) = pattern(rule)?;
     let example = expand(field, |name| config.values.contains_key(name).then(|| "x".to_owned()))?;

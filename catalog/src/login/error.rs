@@ -50,6 +50,10 @@ pub(crate) enum InvalidRule {
     Selector(String),
     #[error("Selector has only white space: leave it empty to select every identity")]
     BlankSelector,
+    #[error(
+        "{0} signs JWTs for all its users, so a rule without a Selector would admit anybody: select your own projects"
+    )]
+    SharedIssuer(&'static str),
     #[error("BindType cannot be {0:?}: use service, node, role, policy or templated-policy")]
     Type(String),
     #[error("BindVars needs the BindType templated-policy")]

@@ -9,7 +9,7 @@ use super::binding::{self, Claims, Selectors};
 use super::error::{Error, InvalidRule};
 pub use super::key_cache::Ticket;
 use super::key_cache::{CachedKeys, RATE_MAX, Refresh};
-use super::{Credentials, LoginWrite};
+use super::{Credentials, LoginWrite, shared_issuers};
 use crate::acl::names::{SHORT_NAME_MAX, is_valid_name, shown};
 use crate::acl::{ANONYMOUS, AuthMethod, BindingRule, Denied, Grants, Kind, Token};
 use crate::entry::{AclChange, LoginChange};
@@ -214,10 +214,15 @@ impl Logins {
         if let Some(wait) = self.verify(&jwt, (method, &config), cx)? {
             return Ok(wait);
         }
-        let claims = Claims::map(&config, &jwt.claims(&config, cx.wall)?)?;
-        let (mut grants, mut rules) = (Grants::default(), Vec::new());
+        let signed = jwt.claims(&config, cx.wall)?;
+        let claims = Claims::map(&config, &signed)?;
+        // A rule may be older than the method's issuer or than this check, and a method need not name its issuer.
+        let shared = signed["iss"].as_str().and_then(shared_issuers::named);
+        let (mut grants, mut rules, mut ignored) = (Grants::default(), Vec::new(), None);
         for rule in cx.acls.logins.rules_of(Some(&method.name)) {
-            if self.selectors.holds(&rule.object, &claims)? {
+            if let Some(issuer) = shared.filter(|_| binding::admits_all(&rule.object)) {
+                ignored = Some(issuer);
+            } else if self.selectors.holds(&rule.object, &claims)? {
                 binding::bind(
                     &rule.object,
                     (&claims, &config),
@@ -228,8 +233,12 @@ impl Logins {
             }
         }
         if grants == Grants::default() {
-            let why = "no binding rule gives this identity anything: check the selectors, and that the roles exist";
-            return Err(Denied::Permission(why.to_owned()).into());
+            let remedy = ignored.map_or_else(
+                || "check the selectors, and that the roles exist".to_owned(),
+                |issuer| format!("rules without a selector are ignored, because {issuer} signs JWTs for all its users"),
+            );
+            let why = format!("no binding rule gives this identity anything: {remedy}");
+            return Err(Denied::Permission(why).into());
         }
         let token = Token {
             accessor: cx.ids[0],

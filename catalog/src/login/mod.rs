@@ -9,6 +9,7 @@ mod key_cache;
 mod leader;
 mod migration;
 mod request;
+mod shared_issuers;
 #[cfg(test)]
 mod tests;
 

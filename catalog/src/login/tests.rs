@@ -1,5 +1,7 @@
 //! Logins on a leader's state, with a driver whose signatures are the number of the key.
 
+mod shared_issuers;
+
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine as _};
 use serde_json::{Value, json};
 use uuid::Uuid;
