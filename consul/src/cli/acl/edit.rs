@@ -7,7 +7,7 @@ use super::{AclError, Kind, template, text_of};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::error::CliError;
 
-/// A list of links: its field, its flags, and the flag of `token update` that keeps it.
+/// A list of links: its field, its flags, and the flag of `token update` that adds to it instead of replacing it.
 const LINKS: [(&str, &[&str], &str); 4] = [
     ("Policies", &["policy-id", "policy-name"], "merge-policies"),
     ("Roles", &["role-id", "role-name"], "merge-roles"),
@@ -95,13 +95,9 @@ pub(in crate::cli) fn update(call: &Call, kind: Kind) -> CommandResult {
     let mut object = kind.find(call)?;
     let rest = format!("/{}", object[kind.id_field()].as_str().unwrap_or_default());
     if kind == Kind::Token {
-        let appends = template::update(call, &mut object)?
-            || LINKS
-                .iter()
-                .flat_map(|(_, flags, _)| *flags)
-                .any(|flag| call.has(&format!("append-{flag}")));
         for (field, flags, merge) in LINKS {
-            let is_replaced = !appends || flags.iter().any(|flag| call.has(flag));
+            let names = |prefix: &str| flags.iter().any(|it| call.has(&format!("{prefix}{it}")));
+            let is_replaced = names("") || call.is("no-merge") && !names("append-");
             if is_replaced && !call.is(merge) {
                 object[field] = json!([]);
             }
@@ -110,7 +106,7 @@ pub(in crate::cli) fn update(call: &Call, kind: Kind) -> CommandResult {
     } else if call.is("no-merge") {
         object = json!({"Name": object["Name"]});
     }
-    if kind == Kind::Role {
+    if kind != Kind::Policy {
         template::update(call, &mut object)?;
     }
     fill(call, kind, &mut object)?;

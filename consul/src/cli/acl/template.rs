@@ -83,16 +83,16 @@ pub(super) fn add(call: &Call, flag: &str, object: &mut Value) -> Result<bool, C
     Ok(has_links)
 }
 
-/// Applies the flags of an update. Returns whether any is given.
-pub(super) fn update(call: &Call, object: &mut Value) -> Result<bool, CliError> {
+/// Applies the flags of an update.
+pub(super) fn update(call: &Call, object: &mut Value) -> Result<(), CliError> {
     let flags @ [append, replace] = ["append-templated-policy", "replace-templated-policy"];
     match flags.map(|flag| call.has(flag) || call.has(&format!("{flag}-file"))) {
         [true, true] => Err(AclError::AppendAndReplace.into()),
-        [false, true] => {
+        [false, replaces] if replaces || call.is("no-merge") => {
             object[FIELD] = json!([]);
-            add(call, replace, object).map(|_| true)
+            add(call, replace, object).map(drop)
         }
-        [appends, false] => add(call, append, object).map(|_| appends),
+        [_, _] => add(call, append, object).map(drop),
     }
 }
 

@@ -29,8 +29,7 @@ const TEMPLATE: Flag =
     Flag("templated-policy", List, "A templated policy to link, such as builtin/service");
 const TEMPLATES: Flag =
     Flag("templated-policy-file", List, "A file of templated policies, in HCL or JSON");
-const APPEND_TEMPLATE: Flag =
-    Flag("append-templated-policy", List, "Adds a templated policy, and keeps all other links");
+const APPEND_TEMPLATE: Flag = Flag("append-templated-policy", List, "Adds a templated policy");
 const APPEND_TEMPLATES: Flag =
     Flag("append-templated-policy-file", List, "Adds the templated policies of a file");
 const REPLACE_TEMPLATE: Flag =
@@ -233,7 +232,7 @@ pub(super) static COMMANDS: [Command; 23] = [
     command(
         "acl token update",
         "",
-        "Replaces the links of a token",
+        "Updates a token; it replaces only the kinds of link that a flag names",
         &[
             ID,
             ACCESSOR,
@@ -244,28 +243,17 @@ pub(super) static COMMANDS: [Command; 23] = [
             ROLE_NAME,
             SERVICE,
             NODE,
-            Flag("merge-policies", Switch, "Keeps its policies"),
-            Flag("merge-roles", Switch, "Keeps its roles"),
-            Flag("merge-service-identities", Switch, "Keeps its service identities"),
-            Flag("merge-node-identities", Switch, "Keeps its node identities"),
-            Flag(
-                "append-policy-id",
-                List,
-                "Like -policy-id with -merge-policies, and keeps all other links",
-            ),
+            Flag("merge-policies", Switch, "Adds to its policies instead of replacing them"),
+            Flag("merge-roles", Switch, "The same for its roles"),
+            Flag("merge-service-identities", Switch, "The same for its service identities"),
+            Flag("merge-node-identities", Switch, "The same for its node identities"),
+            Flag("no-merge", Switch, "Removes the kinds of link that no flag names"),
+            Flag("append-policy-id", List, "Like -policy-id with -merge-policies"),
             Flag("append-policy-name", List, "The same by name"),
-            Flag(
-                "append-role-id",
-                List,
-                "Like -role-id with -merge-roles, and keeps all other links",
-            ),
+            Flag("append-role-id", List, "Like -role-id with -merge-roles"),
             Flag("append-role-name", List, "The same by name"),
-            Flag(
-                "append-service-identity",
-                List,
-                "Adds a service identity, and keeps all other links",
-            ),
-            Flag("append-node-identity", List, "Adds a node identity, and keeps all other links"),
+            Flag("append-service-identity", List, "Adds a service identity"),
+            Flag("append-node-identity", List, "Adds a node identity"),
             APPEND_TEMPLATE,
             APPEND_TEMPLATES,
             REPLACE_TEMPLATE,

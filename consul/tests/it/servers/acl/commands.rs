@@ -41,12 +41,42 @@ fn objects_are_created_merged_replaced_and_explained() {
         ["Policies", "Roles", "NodeIdentities"].map(|field| token[field].is_array())
     };
     assert_eq!(links("-append-policy-name=app"), [true; 3]);
-    assert_eq!(links("-policy-name=app|-merge-roles"), [true, true, false]);
+    assert_eq!(links("-policy-name=app|-merge-roles|-no-merge"), [true, true, false]);
     assert!(acl(agent, &format!("token|clone|-id={id}")).contains("Expiration Time:"));
     acl(agent, &format!("token|delete|-id={id}"));
     acl(agent, "policy|delete|-name=app");
     let tokens = acl(agent, "token|list");
     assert!(!tokens.contains(id) && !tokens.contains("app") && tokens.contains("team"), "{tokens}");
+}
+
+#[test]
+fn a_token_update_keeps_the_kinds_of_link_that_no_flag_names() {
+    let cluster = cluster(1, 0, |_| {});
+    let agent = &cluster.agents[0];
+    for line in
+        ["policy|create|-name=a", "policy|create|-name=b", "role|create|-name=r|-policy-name=a"]
+    {
+        acl(agent, line);
+    }
+    let id = Token::of(agent, &json!({
+        "Policies": [{"Name": "a"}], "Roles": [{"Name": "r"}], "ServiceIdentities": [{"ServiceName": "web"}],
+        "NodeIdentities": [{"NodeName": "n", "Datacenter": "dc1"}], "TemplatedPolicies": [{"TemplateName": "builtin/dns"}],
+    })).accessor;
+    for (flags, expected) in [
+        ("-description=new", [1, 1, 1, 1, 1]),
+        ("-policy-name=b|-merge-policies", [2, 1, 1, 1, 1]),
+        ("-policy-name=b", [1, 1, 1, 1, 1]),
+        ("-service-identity=x|-service-identity=y", [1, 1, 2, 1, 1]),
+        ("-no-merge|-append-policy-name=a|-merge-roles", [2, 1, 0, 0, 0]),
+        ("-no-merge", [0; 5]),
+    ] {
+        acl(agent, &format!("token|update|-id={id}|{flags}"));
+        let token = agent.get(&format!("/v1/acl/token/{id}"));
+        let counts =
+            ["Policies", "Roles", "ServiceIdentities", "NodeIdentities", "TemplatedPolicies"]
+                .map(|field| token[field].as_array().map_or(0, Vec::len));
+        assert_eq!((counts, &token["Description"]), (expected, &json!("new")), "{flags}");
+    }
 }
 
 #[test]
