@@ -48,6 +48,8 @@ pub(super) enum ApiError {
     Body(hyper::Error),
     #[error("cannot decode the response to {path}: {error}")]
     Decode { path: String, error: serde_json::Error },
+    #[error("ACLs hide {0:?}: give the token key:read on it")]
+    Hidden(String),
     #[error("the catalog of datacenter {0} has no healthy server to hold a session")]
     NoServerNode(String),
 }

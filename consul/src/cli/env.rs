@@ -2,6 +2,7 @@
 
 mod follow;
 mod options;
+mod read;
 mod variables;
 
 use std::io;

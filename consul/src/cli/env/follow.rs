@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::future::select_all;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
-use uwasa_agent::go::base64;
 
 use super::options::Options;
+use super::read::read;
 use super::variables::{Keys, Skipped, Variables};
-use crate::cli::api::{Api, ApiError, parse, path, successful};
+use crate::cli::api::{Api, ApiError};
 use crate::cli::session::RETRY_INTERVAL;
 use crate::cli::warn;
-use crate::watch::Pair;
 
 /// The least time between two queries of a prefix, in case something answers them without blocking.
 const QUERY_INTERVAL: Duration = Duration::from_millis(20);
@@ -49,14 +47,15 @@ pub(super) fn start<'a>(
 }
 
 async fn follow(api: &Api, prefix: &str, once: bool, publish: impl Fn(Keys)) -> ApiError {
-    let (mut index, mut failure) = (0, None);
+    let (mut index, mut failure, mut known) = (0, None, None);
     loop {
-        match read(api, prefix, index).await {
+        match read(api, prefix, index, known.as_ref()).await {
             Ok((keys, at)) => {
                 if failure.take().is_some() {
                     warn(&format!("The prefix {prefix:?} can be read again"));
                 }
-                publish(keys);
+                publish(keys.clone());
+                known = Some(keys);
                 if once {
                     return std::future::pending().await;
                 }
@@ -77,25 +76,6 @@ async fn follow(api: &Api, prefix: &str, once: bool, publish: impl Fn(Keys)) -> 
             }
         }
     }
-}
-
-async fn read(api: &Api, prefix: &str, index: u64) -> Result<(Keys, u64), ApiError> {
-    let (path, index) = (path("/v1/kv/", prefix), index.to_string());
-    let response =
-        api.send("GET", &path, &[("recurse", ""), ("index", &index)], Bytes::new()).await?;
-    // Without an index it comes from something else than the KV store, such as a proxy.
-    if let (404, Some(at)) = (response.status, response.index) {
-        return Ok((Keys::new(), at));
-    }
-    let at = response.index.unwrap_or(0);
-    let decode = |pair: Pair| {
-        let value = base64::decode(&pair.value.unwrap_or_default());
-        let error =
-            |why| ApiError::Decode { path: path.clone(), error: serde::de::Error::custom(why) };
-        Ok((pair.key, value.map_err(error)?))
-    };
-    let pairs: Vec<Pair> = parse(&path, &successful(response)?)?;
-    Ok((pairs.into_iter().map(decode).collect::<Result<_, ApiError>>()?, at))
 }
 
 impl Updates<'_> {

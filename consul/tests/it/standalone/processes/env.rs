@@ -5,7 +5,7 @@ use serde_json::json;
 use uwasa_testkit::wait::wait_for;
 
 use super::{Client, NESTED, appears, ends, pid, runs};
-use crate::standalone::dev;
+use crate::standalone::{dev, put};
 use crate::support::agent::Agent;
 
 /// Appends its variable to the file `starts`, and waits.
@@ -75,6 +75,48 @@ fn signals_pass_through_and_a_change_may_be_one() {
     client.prints("hup");
     client.process.signal(Signal::SIGTERM);
     assert_eq!((client.end(), client.process.stdout()), (Some(7), "ready\nusr1\nhup\n".to_owned()));
+}
+
+#[test]
+fn keys_that_acls_hide_do_not_count_as_deleted() {
+    const APP: &str = "22222222-2222-4222-8222-222222222222";
+    let acl = json!({"enabled": true, "default_policy": "deny", "tokens": {"initial_management": "root", "default": APP}});
+    let mut agent = Agent::new(&json!({"acl": acl}), true);
+    agent.token = "root";
+    agent.start().ready();
+    let policy = agent.put("/v1/acl/policy", &json!({"Name": "app"})).json();
+    let allow = |prefix: &str| {
+        let rules = format!(
+            r#"key_prefix "{prefix}" {{ policy = "read" }} key "app/secret" {{ policy = "deny" }}"#
+        );
+        let target = format!("/v1/acl/policy/{}", policy["ID"].as_str().unwrap());
+        put(&agent, &target, &json!({"Name": "app", "Rules": rules}));
+    };
+    put(&agent, "/v1/acl/token", &json!({"SecretID": APP, "Policies": [{"Name": "app"}]}));
+    // A caller without a token is not told that a listing is filtered.
+    for token in [format!("-token={APP}"), "-token=".to_owned()] {
+        allow("app/");
+        ["colour", "size", "secret"]
+            .iter()
+            .for_each(|key| agent.write(&format!("/v1/kv/app/{key}"), "red"));
+        let client =
+            Client::start(&agent, &["env", &token, "-prefix=app", "-wait=0", LOGS_AND_WAITS]);
+        appears(&client.dir, "starts", "red");
+        allow("app/size");
+        agent.write("/v1/kv/app/colour", "blue");
+        // A change that the token cannot see need not end a blocking query.
+        agent.write("/v1/kv/app/size", "large");
+        client.complains(r#"ACLs hide "app/colour""#);
+        allow("other/");
+        let once = Client::start(&agent, &["env", &token, "-prefix=app", "-once", "echo", "ran"]);
+        assert_eq!((once.end(), once.process.stdout()), (Some(1), String::new()), "{token}");
+        allow("app/");
+        appears(&client.dir, "starts", "blue");
+        assert_eq!(client.read("starts"), "start red\nstart blue\n");
+        // A key that is really deleted disappears, although another one is hidden.
+        assert_eq!(agent.send("DELETE", "/v1/kv/app/colour", &json!(null)).status, 200);
+        appears(&client.dir, "starts", "start \n");
+    }
 }
 
 #[test]
