@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use uwasa_agent::file::{ReadError, read_text, remove_leftovers, write_atomically};
+use uwasa_agent::file::{ReadError, read_text, remove_leftovers, write_secret};
 use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::{AgentTokens, Input, RequestId};
@@ -19,7 +19,6 @@ use crate::storage::takeover::shared_files;
 /// A JSON object from the kind of token to its secret, as Consul writes it.
 const TOKENS_FILE: &str = "acl-tokens.json";
 const RESET_FILE: &str = "acl-bootstrap-reset";
-const MODE: u32 = 0o600;
 
 /// Why the file of tokens cannot be used. No message quotes its content.
 #[derive(Debug, thiserror::Error)]
@@ -171,7 +170,7 @@ impl Tokens {
         if let Some(path) = &state.file {
             let named: BTreeMap<_, _> =
                 set.iter().map(|(kind, token)| (kind.name(), token)).collect();
-            write_atomically(path, serde_json::json!(named).to_string().as_bytes(), MODE)
+            write_secret(path, serde_json::json!(named).to_string().as_bytes())
                 .map_err(|error| TokensError::Write { path: path.clone(), error })?;
         }
         state.set = set;

@@ -5,6 +5,7 @@ use std::process::{Command, ExitCode};
 use std::{env, fs, io};
 
 use uwasa_agent::config::interface::Interfaces;
+use uwasa_agent::file::write_secret;
 use uwasa_agent::go::errors::os_text;
 use uwasa_platform::fs::{owner, set_link_owner};
 use uwasa_platform_runtime::container::{self, Account};
@@ -153,7 +154,9 @@ fn prepare(is_root: bool) -> Result<[String; 2], ContainerError> {
         .try_for_each(|path| fs::create_dir_all(path).map_err(failed("create", path)))?;
     if let Some(json) = variable("CONSUL_LOCAL_CONFIG") {
         let path = config.join("local.json");
-        fs::write(&path, json).map_err(failed("write CONSUL_LOCAL_CONFIG to", &path))?;
+        // It often holds the gossip key and tokens.
+        write_secret(&path, json.as_bytes())
+            .map_err(failed("write CONSUL_LOCAL_CONFIG to", &path))?;
     }
     if is_root && variable("CONSUL_DISABLE_PERM_MGMT").is_none() {
         let ids = account(CONSUL)?;

@@ -123,9 +123,10 @@ pub(super) fn run(call: &Call) -> CommandResult {
     call.api.runtime.block_on(get(call, "self"))?;
     let path = if call.is("archive") { format!("{output}.tar.gz") } else { output.clone() };
     let failed = |error| DebugError::Write { path: path.clone(), error };
+    let create = |path: &Path| open(File::options().write(true).create_new(true), path, 0o600);
     // The output is created first, so that a bad name does not waste the wait.
     let archive = if call.is("archive") {
-        open(File::options().write(true).create_new(true), path.as_ref(), 0o600).map(Some)
+        create(path.as_ref()).map(Some)
     } else {
         create_dir(path.as_ref(), 0o700)
             .and_then(|()| restrict(path.as_ref(), 0o700))
@@ -139,7 +140,7 @@ pub(super) fn run(call: &Call) -> CommandResult {
         }
         None => files
             .iter()
-            .try_for_each(|(name, bytes)| std::fs::write(Path::new(&path).join(name), bytes)),
+            .try_for_each(|(name, bytes)| create(&Path::new(&path).join(name))?.write_all(bytes)),
     };
     written.map_err(failed)?;
     say(&format!("Saved debug archive: {path}"));

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value, json};
 use uwasa_agent::go::errors::os_text;
+use uwasa_platform_runtime::files::restrict;
 
 use super::api::parse;
 use super::call::{Call, CommandResult};
@@ -48,6 +49,7 @@ pub(super) fn login(call: &Call) -> CommandResult {
     // The error would name the temporary file.
     let mut file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new(".")))
         .map_err(|error| failed(error.kind().into()))?;
+    restrict(file.path(), 0o600).map_err(failed)?;
     let (path, body) =
         ("/v1/acl/login", json!({"AuthMethod": method, "BearerToken": bearer, "Meta": meta}));
     let response = call.api.request_blocking("POST", path, &[], body.to_string());

@@ -16,7 +16,7 @@ use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::store::restore::consul::Inventory;
 use uwasa_catalog::store::{Snapshot, Store};
 use uwasa_platform::fs::{owner, set_owner};
-use uwasa_platform_runtime::files::restrict;
+use uwasa_platform_runtime::files::{self, make_private, restrict};
 
 use super::api::{Api, ApiError};
 use super::call::{Call, CommandResult};
@@ -76,27 +76,33 @@ fn directory(path: &Path) -> &Path {
 /// A file for the download, which only its owner reads: beside the target if possible.
 pub(super) fn spool(target: &Path) -> io::Result<NamedTempFile> {
     let beside = tempfile::Builder::new().prefix(".unverified-").tempfile_in(directory(target));
-    beside.or_else(
-        |error| if target.exists() { NamedTempFile::new() } else { Err(error.kind().into()) },
-    )
+    let spool = beside.or_else(|error| {
+        if target.exists() { NamedTempFile::new() } else { Err(error.kind().into()) }
+    })?;
+    restrict(spool.path(), 0o600)?;
+    Ok(spool)
 }
 
-/// Replaces the target with the download, and keeps its owner and mode. What cannot be replaced, such as a
-/// device or a mount point, is written to.
+/// Replaces the target with the download, and keeps its owner. It keeps its mode too, unless that admits all users: a backup holds
+/// every token. What cannot be replaced, such as a device or a mount point, is written to.
 fn install(mut spool: NamedTempFile, target: &Path) -> io::Result<()> {
     sync(spool.as_file())?;
+    // It fails for a file of somebody else, which is then replaced with one of this user, or not written at all.
+    let made_private = make_private(target);
     let is_like = |old: fs::Metadata| {
         old.is_file()
             && owner(&old).is_none_or(|owner| set_owner(spool.as_file(), owner).is_ok())
             && spool.as_file().set_permissions(old.permissions()).is_ok()
     };
-    if fs::metadata(target).map_or(!target.is_symlink(), is_like) {
+    if made_private.is_err() || fs::metadata(target).map_or(!target.is_symlink(), is_like) {
         match spool.persist(target) {
             Ok(_) => return storage::sync_dir(directory(target)).map_err(io::Error::other),
             Err(refused) => spool = refused.file,
         }
     }
-    let mut file = File::create(target)?;
+    made_private?;
+    let mut file =
+        files::open(File::options().write(true).create(true).truncate(true), target, 0o600)?;
     spool.rewind()?;
     io::copy(&mut spool, &mut file)?;
     sync(&file)

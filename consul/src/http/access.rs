@@ -1,4 +1,4 @@
-//! Access control of the HTTP API: blocked endpoints, allowed networks, the write token and cross-origin writes.
+//! Access control of the HTTP API: blocked endpoints, allowed networks, the write token and the pages of other sites.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -15,6 +15,8 @@ use crate::agent::RunningAgent;
 pub(super) struct Caller {
     pub(super) ip: IpAddr,
     pub(super) by_tls: bool,
+    /// The listener is bound to a loopback address, so its operator expects that only this host can read from it.
+    pub(super) on_loopback: bool,
 }
 
 impl Caller {
@@ -43,12 +45,25 @@ fn networks(agent: &RunningAgent) -> &[String] {
 /// The 403 response for a request that is not allowed.
 pub(super) fn refusal<'a>(
     agent: &RunningAgent,
-    Caller { ip: peer, by_tls }: Caller,
+    Caller { ip: peer, by_tls, on_loopback }: Caller,
     (method, wanted): (&str, &str),
     header: impl Fn(&str) -> Option<&'a str>,
 ) -> Option<Response> {
     let blocked = &agent.config.http.block_endpoints;
     let is_harmless = is_harmless(method);
+    if is_harmless
+        && on_loopback
+        && !by_tls
+        && is_browser(&header)
+        && let Some(host) = header("host")
+        && !is_accepted_host(agent, host)
+        && !header("origin").is_some_and(|origin| is_own_page(agent, origin, None))
+    {
+        let text = format!(
+            "Pages of {host} may read nothing here: for a web UI behind a proxy, allow its origin with Access-Control-Allow-Origin in http_config.response_headers"
+        );
+        return Some(Response::text(403, text));
+    }
     if is_harmless && blocked.is_empty() {
         return None;
     }
@@ -140,11 +155,42 @@ impl Presented {
     }
 }
 
+/// Whether a browser has sent a request.
+fn is_browser<'a>(header: impl Fn(&str) -> Option<&'a str>) -> bool {
+    // Firefox lets a page replace `User-Agent`, but not remove `Accept-Language`. Programs that use `fetch`, as in Node.js, send
+    // that too, but with `Sec-Fetch-Mode`. A page of another site cannot send that header over plain HTTP.
+    header("user-agent").is_some_and(|it| it.starts_with("Mozilla/"))
+        || header("accept-language").is_some() && header("sec-fetch-mode").is_none()
+}
+
+/// The name or address in a `Host` header, in lower case and without its port.
+fn host_name(authority: &str) -> Option<String> {
+    let authority = authority.parse::<hyper::http::uri::Authority>().ok()?;
+    Some(authority.host().trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase())
+}
+
+/// The values of `Access-Control-Allow-Origin` in the configuration.
+fn allowed_origins(agent: &RunningAgent) -> impl Iterator<Item = &str> {
+    let headers = agent.config.http.response_headers.iter();
+    headers
+        .filter(|(name, _)| name.eq_ignore_ascii_case("Access-Control-Allow-Origin"))
+        .map(|(_, value)| value.as_str())
+}
+
+/// Whether a page that was loaded from this `Host` may write, and therefore read. Its reads have no `Origin`. The port is ignored,
+/// because proxies often drop it, and the owner of a name has all its ports.
+fn is_accepted_host(agent: &RunningAgent, host: &str) -> bool {
+    let names_host = |origin: &str| {
+        let name = origin.split_once("://").and_then(|(_, authority)| host_name(authority));
+        name.is_some() && name == host_name(host)
+    };
+    is_own_name(agent, host) || allowed_origins(agent).any(|it| it == "*" || names_host(it))
+}
+
 /// Whether a `Host` header names this agent in a way that no other site can. The owner of any other name can point it
 /// at this agent after a browser has loaded a page from it (DNS rebinding). With TLS the certificate rules that out.
 fn is_own_name(agent: &RunningAgent, authority: &str) -> bool {
-    let Ok(authority) = authority.parse::<hyper::http::uri::Authority>() else { return false };
-    let name = authority.host().trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase();
+    let Some(name) = host_name(authority) else { return false };
     name.parse::<IpAddr>().is_ok()
         || name == "localhost"
         || name.ends_with(".localhost")
@@ -156,10 +202,7 @@ fn is_own_name(agent: &RunningAgent, authority: &str) -> bool {
 fn is_own_page(agent: &RunningAgent, origin: &str, own: Option<&str>) -> bool {
     let place = origin.split_once("://").map(|(_, place)| place);
     let is_here = place.zip(own).is_some_and(|(place, own)| place.eq_ignore_ascii_case(own));
-    let headers = agent.config.http.response_headers.iter();
-    let mut allowed =
-        headers.filter(|(name, _)| name.eq_ignore_ascii_case("Access-Control-Allow-Origin"));
-    is_here || allowed.any(|(_, value)| value == "*" || value == origin)
+    is_here || allowed_origins(agent).any(|it| it == "*" || it == origin)
 }
 
 /// Whether `path` is a summary of the web UI that may show what the blocked prefix hides.

@@ -130,8 +130,15 @@ async fn accept(
     server: &Server,
     Listener { socket, by_tls }: Listener,
 ) {
-    let admit =
-        |stream: Box<dyn Stream>, ip| admit(agent, limits, server, stream, Caller { ip, by_tls });
+    let on_loopback = match &socket {
+        Socket::Tcp(socket) => {
+            socket.local_addr().is_ok_and(|it| it.ip().to_canonical().is_loopback())
+        }
+        Socket::Unix(_) => false,
+    };
+    let admit = |stream: Box<dyn Stream>, ip| {
+        admit(agent, limits, server, stream, Caller { ip, by_tls, on_loopback })
+    };
     loop {
         limits.settle().await;
         let accepted = match &socket {

@@ -63,8 +63,7 @@ impl<'a> Read<'a> {
         for &mut httparse::Header { name, value } in request.headers {
             match (name, value) {
                 // No read depends on these.
-                ("Host" | "User-Agent", _)
-                | ("Content-Length" | "content-length", b"0")
+                ("Content-Length" | "content-length", b"0")
                 | ("Connection" | "connection", b"keep-alive" | b"Keep-Alive") => {}
                 _ if is_framing(name) => return None,
                 _ => headers.push((name, value)),

@@ -11,10 +11,10 @@ use uwasa_core::keyring::Keyring;
 use uwasa_platform_runtime::errors::os_text;
 
 use super::Handle;
-use crate::file::write_atomically;
+use crate::file::write_secret;
 use crate::task;
 
-/// Replaces a keyring file with a JSON array of the keys in base64. A new file has mode 0600.
+/// Replaces a keyring file with a JSON array of the keys in base64. Other users cannot read it afterwards.
 ///
 /// # Errors
 ///
@@ -24,7 +24,7 @@ pub fn write(path: &Path, keyring: &Keyring) -> Result<(), String> {
         keyring.keys().iter().map(|key| format!("\n  \"{}\"", STANDARD.encode(key.as_bytes())));
     let end = if keyring.is_enabled() { "\n" } else { "" };
     let text = format!("[{}{end}]", Vec::from_iter(keys).join(","));
-    write_atomically(path, text.as_bytes(), 0o600)
+    write_secret(path, text.as_bytes())
         .map_err(|error| format!("open {}: {}", path.display(), os_text(&error)))
 }
 

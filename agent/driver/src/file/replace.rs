@@ -43,6 +43,20 @@ pub fn write_atomically(path: &Path, content: &[u8], mode: u32) -> io::Result<()
     }
 }
 
+/// Like [`write_atomically`], for content that other users must not read. A new file has the mode 0600, and so has one to which all
+/// users had access. If such a file belongs to somebody else, a file of this user takes its place.
+///
+/// # Errors
+///
+/// The operating system's, also if the file can be neither made private nor exchanged. The old content is kept then.
+pub fn write_secret(path: &Path, content: &[u8]) -> io::Result<()> {
+    let Err(exposed) = files::make_private(path) else {
+        return write_atomically(path, content, 0o600);
+    };
+    exchange(&fs::canonicalize(path)?, None, content, 0o600)
+        .map_err(|error| if is_fixed(&error) { exposed } else { error })
+}
+
 /// Like [`write_atomically`], but it never writes in place.
 ///
 /// # Errors

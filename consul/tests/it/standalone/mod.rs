@@ -24,6 +24,7 @@ mod processes;
 mod queries;
 mod registrations;
 mod scripts;
+mod secrets;
 mod service;
 mod sessions;
 mod snapshot_agent;

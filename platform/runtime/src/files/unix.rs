@@ -3,7 +3,9 @@
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io;
 use std::os::fd::AsFd as _;
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::os::unix::fs::{
+    FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown,
+};
 use std::path::Path;
 use std::time::Duration;
 
@@ -23,6 +25,19 @@ pub fn open(options: &mut OpenOptions, path: &Path, mode: u32) -> io::Result<Fil
 
 /// Enforces the mode that a file or directory was just created with. Unix has done so already.
 pub fn restrict(_: &Path, _: u32) -> io::Result<()> {
+    Ok(())
+}
+
+/// Gives an existing regular file the mode 0600 if all users have access to it. A file that only its group shares is left as it is,
+/// because somebody has chosen that.
+pub fn make_private(path: &Path) -> io::Result<()> {
+    if fs::metadata(path).is_ok_and(|it| it.is_file() && it.mode() & 0o007 != 0) {
+        fs::set_permissions(path, fs::Permissions::from_mode(0o600)).map_err(|error| {
+            let text =
+                "all users have access to it, and its mode cannot be changed: run chmod 600 on it";
+            io::Error::new(error.kind(), text)
+        })?;
+    }
     Ok(())
 }
 

@@ -45,6 +45,11 @@ pub fn restrict(path: &Path, mode: u32) -> io::Result<()> {
     set_access(path, &format!("D:P{}", entries.concat()))
 }
 
+/// [Restricts](restrict) an existing regular file.
+pub fn make_private(path: &Path) -> io::Result<()> {
+    if path.is_file() { restrict(path, 0o600) } else { Ok(()) }
+}
+
 /// Gives the file at `to` the access list of that at `from`.
 pub fn copy_attributes(from: &Path, _: &Metadata, to: &Path, _: &File) -> io::Result<()> {
     let old = GetNamedSecurityInfo(from, SE_FILE_OBJECT, SecurityInformation::Dacl)?;

@@ -1,0 +1,117 @@
+//! Secrets reach neither the other users of a host nor the pages of other sites.
+
+use std::fs::{self, Permissions};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::json;
+use uwasa_testkit::wait::DEADLINE;
+
+use super::{command, dev, put, server};
+use crate::support::agent::{Agent, program};
+
+const BROWSER: &str = "User-Agent: Mozilla/5.0 (X11; Linux x86_64)";
+
+fn mode(path: &Path) -> u32 {
+    fs::metadata(path).unwrap().mode() & 0o777
+}
+
+fn create(path: &Path, mode: u32) {
+    fs::write(path, "old").unwrap();
+    fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+}
+
+#[test]
+fn a_backup_does_not_inherit_a_mode_that_admits_all_users() {
+    let agent = server();
+    let file = |name: &str| agent.dir.path().join(name);
+    for (name, mode) in [("open", 0o666), ("readable", 0o644), ("linked", 0o644), ("group", 0o640)]
+    {
+        create(&file(name), mode);
+    }
+    symlink("linked", file("link")).unwrap();
+    symlink("missing", file("dangling")).unwrap();
+    for (name, expected) in [
+        ("new", 0o600),
+        ("open", 0o600),
+        ("readable", 0o600),
+        ("link", 0o600),
+        ("dangling", 0o600),
+        ("group", 0o640),
+    ] {
+        assert_eq!(command(&agent, &["snapshot", "save", name]).0, Some(0), "{name}");
+        assert_eq!(mode(&file(name)), expected, "{name}");
+        assert_ne!(fs::read(file(name)).unwrap(), b"old", "{name}");
+    }
+}
+
+#[test]
+fn a_keyring_and_saved_tokens_do_not_inherit_a_mode_that_admits_all_users() {
+    let acl = json!({"enabled": true, "enable_token_persistence": true});
+    let config = json!({"server": true, "bootstrap_expect": 1, "encrypt": "AAAAAAAAAAAAAAAAAAAAAA==", "acl": acl});
+    let mut agent = Agent::new(&config, false);
+    agent.start().ready();
+    let files =
+        ["data/serf/local.keyring", "data/acl-tokens.json"].map(|it| agent.dir.path().join(it));
+    files.iter().for_each(|file| create(file, 0o644));
+    let key = json!({"Key": "AQEBAQEBAQEBAQEBAQEBAQ=="});
+    assert_eq!(agent.send("POST", "/v1/operator/keyring", &key).status, 200);
+    put(&agent, "/v1/agent/token/dns", &json!({"Token": "secret"}));
+    assert_eq!(files.map(|file| mode(&file)), [0o600; 2]);
+}
+
+#[test]
+fn the_local_config_of_a_container_is_private() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("local.json");
+    for _ in ["a new file", "a readable file"] {
+        let mut entry = Command::new(program());
+        entry.args(["container-entrypoint", "consul", "version"]);
+        entry.env("CONSUL_DATA_DIR", dir.path()).env("CONSUL_CONFIG_DIR", dir.path());
+        let done = entry
+            .env("CONSUL_DISABLE_PERM_MGMT", "1")
+            .env("CONSUL_LOCAL_CONFIG", "{}")
+            .output()
+            .unwrap();
+        assert!(done.status.success(), "{done:?}");
+        assert_eq!((fs::read_to_string(&file).unwrap(), mode(&file)), ("{}".to_owned(), 0o600));
+        create(&file, 0o644);
+    }
+}
+
+/// The statuses of a read that the plain reader serves, and of one that hyper serves.
+fn statuses(agent: &Agent, host: &str, headers: &str) -> [u16; 2] {
+    ["catalog/nodes", "agent/self"].map(|path| {
+        let mut stream = TcpStream::connect((agent.ip, 8500)).unwrap();
+        stream.set_read_timeout(Some(DEADLINE)).unwrap();
+        let request = format!("GET /v1/{path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n");
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut start = [0; 12];
+        stream.read_exact(&mut start).unwrap();
+        String::from_utf8_lossy(&start[9..]).parse().unwrap()
+    })
+}
+
+#[test]
+fn a_page_whose_name_was_rebound_to_loopback_cannot_read() {
+    let headers = json!({"Access-Control-Allow-Origin": "https://ui.example:8443"});
+    let agent = dev(&json!({"http_config": {"response_headers": headers}}));
+    let of_allowed_page = format!("{BROWSER}\r\nOrigin: https://ui.example:8443");
+    for (host, headers, status) in [
+        ("news.example:8500", BROWSER, 403),
+        ("localhost.news.example", BROWSER, 403),
+        ("news.example", "user-agent: curl/8\r\naccept-language: en", 403),
+        ("localhost:8500", BROWSER, 200),
+        ("[::1]:8500", BROWSER, 200),
+        (agent.name(), BROWSER, 200),
+        ("UI.example", BROWSER, 200),
+        ("consul.example", &of_allowed_page, 200),
+        ("consul.example", "User-Agent: curl/8", 200),
+        ("consul.example", "user-agent: node\r\naccept-language: *\r\nsec-fetch-mode: cors", 200),
+    ] {
+        assert_eq!(statuses(&agent, host, headers), [status; 2], "{host}, {headers}");
+    }
+}
