@@ -20,6 +20,7 @@ use crate::http::{self, Parsed, TokenKind};
 use crate::local::{Caller, Local};
 use crate::rpc::{Message, ResolveCall, RpcRequest};
 use crate::server;
+use crate::storage::{Files as _, MemoryFiles};
 
 pub(super) const ROOT: &str = "11111111-1111-4111-8111-111111111111";
 /// The server and the client of `dc1`, and the server of `dc2`.
@@ -30,6 +31,8 @@ pub(super) const SECONDARY: u8 = 2;
 type End = (u8, LinkId);
 
 pub(super) struct Net {
+    /// The data directories of the agents that have one.
+    pub(super) disks: BTreeMap<u8, MemoryFiles>,
     pub(super) now: Instant,
     agents: BTreeMap<u8, Agent>,
     memory: u64,
@@ -72,6 +75,7 @@ impl Net {
     pub(super) fn with_memory(memory: u64) -> Self {
         let mut net = Self {
             memory,
+            disks: BTreeMap::new(),
             now: Instant::ZERO,
             agents: BTreeMap::new(),
             links: BTreeMap::new(),
@@ -85,7 +89,7 @@ impl Net {
         net
     }
 
-    /// Starts an agent without any state.
+    /// Starts an agent. It has no state, unless it has a disk.
     pub(super) fn start(&mut self, n: u8) {
         let (name, now) = (context(n).node, self.now);
         let mut settings = Settings::new(context(n), node_id(n), address(n));
@@ -100,7 +104,9 @@ impl Net {
             [TokenKind::Agent, TokenKind::Replication].map(|kind| (kind, ROOT.into())).into();
         let mut seed = [n; 32];
         seed[..8].copy_from_slice(&now.as_nanos().to_le_bytes());
-        let mut agent = Agent::open(settings, Local::new(&name, seed, 0), None, seed, now).unwrap();
+        let files = self.disks.get(&n).map(MemoryFiles::shared);
+        let mut agent =
+            Agent::open(settings, Local::new(&name, seed, 0), files, seed, now).unwrap();
         let lan = (0..3).filter(|it| context(*it).datacenter == context(n).datacenter).map(|it| {
             Arc::new(Member::new(
                 &context(it).node,
@@ -183,6 +189,9 @@ impl Net {
             }
             Some((n, Output::Done(id, result))) => _ = self.done.insert((n, id), result),
             Some((n, Output::Disk(job))) => self.input(n, Input::Disk(job.run())),
+            Some((n, Output::Save(name, content))) => {
+                self.disks.get(&n).inspect(|it| it.replace(name, content.as_bytes()).unwrap());
+            }
             Some(_) => {}
             None => {
                 let next =

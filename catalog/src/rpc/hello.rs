@@ -72,6 +72,10 @@ pub struct Hello {
     /// The sender's cluster has no data, and refuses requests until a backup of Consul is restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) awaits_restore: bool,
+    /// The names of the servers of Consul whose data the sender's cluster waits for, each with whether an operator has released it.
+    /// A client names the servers of Consul with which it has last worked.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) consul_servers: BTreeMap<String, bool>,
     /// The cluster whose backup was last restored into the sender's. Only clients act on it: a restore into a test cluster must
     /// not affect the servers of the original.
     #[serde(default, skip_serializing_if = "Option::is_none")]

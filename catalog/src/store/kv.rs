@@ -84,6 +84,11 @@ impl Keys {
         self.rows.is_empty()
     }
 
+    /// Whether a key was deleted since the tombstones were last dropped.
+    pub(crate) const fn has_tombstones(&self) -> bool {
+        !self.deleted.is_empty()
+    }
+
     /// The index of a key's last write or delete; 0 if none is known.
     #[must_use]
     pub fn index_of(&self, key: &[u8]) -> u64 {

@@ -51,8 +51,10 @@ pub(super) fn restore(config: &Config) -> Result<(Local, Option<LocalStateDir>),
         local.discard_output();
     }
     replace(&mut local, definitions(config)?, true, Instant::ZERO)?;
+    if !config.data_dir.is_empty() {
+        takeover::run(Path::new(&config.data_dir), config.server)?;
+    }
     let mut from_disk = || {
-        takeover::run(Path::new(&config.data_dir))?;
         let dir = LocalStateDir::open(Path::new(&config.data_dir))?;
         let wall = clock::wall();
         let orphans = local.restore(dir.load()?, Instant::ZERO, wall);

@@ -14,7 +14,7 @@ use crate::connections::ListenError;
 use crate::dns::DnsError;
 use crate::driver::StartError;
 use crate::gossip::GossipError;
-use crate::storage::local_state;
+use crate::storage::{local_state, takeover};
 use crate::tls::TlsError;
 use crate::watch::WatchError;
 
@@ -46,6 +46,8 @@ pub(super) enum DaemonError {
     WriteNodeId { path: PathBuf, error: io::Error },
     #[error(transparent)]
     LocalState(#[from] local_state::Error),
+    #[error(transparent)]
+    Takeover(#[from] takeover::TakeoverError),
     #[error(transparent)]
     Tokens(#[from] crate::agent::tokens::TokensError),
     #[error(transparent)]

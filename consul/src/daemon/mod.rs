@@ -179,7 +179,9 @@ fn log_warnings(agent: &RunningAgent) {
             "the durability of a server's data is untested on Windows: a power cut may lose committed writes; run servers on Linux"
         );
     }
-    if agent.driver.awaits_restore(&agent.driver.view()) {
+    if agent.driver.awaits_restore(&agent.driver.view())
+        && takeover::consul_log(&agent.config.data_dir).is_some()
+    {
         tracing::error!(target: "agent", "{}; see docs/consul/migration.md", ClusterError::AwaitsRestore);
     }
 }
@@ -327,6 +329,7 @@ fn settings(config: &Config, identity: &NodeIdentity, tokens: &Tokens) -> Settin
         server.history = config.history();
     }
     settings.awaits_restore = config.server && takeover::consul_log(&config.data_dir).is_some();
+    settings.begins_empty = takeover::has_lost_consul_log(&config.data_dir);
     settings.tagged_addresses = config.addresses.tagged_addresses();
     (settings.subscribes, settings.serves_subscriptions) =
         (config.http.use_streaming_backend, config.http.enable_streaming);

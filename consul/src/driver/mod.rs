@@ -20,6 +20,7 @@ mod writer;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 use std::time::{Duration, Instant as Clock};
 
@@ -101,8 +102,8 @@ struct Shared {
     stranded: Notify,
     /// The advertised address.
     address: IpAddr,
-    /// See [`Settings::awaits_restore`].
-    awaits_restore: bool,
+    /// See [`Agent::expects_restore`].
+    expects_restore: AtomicBool,
     tls: Tls,
     pool: Arc<RenderPool>,
 }
@@ -148,7 +149,7 @@ impl Driver {
     ) -> Result<(Self, mpsc::UnboundedReceiver<Effect>), StartError> {
         let (origin, revision) = (Clock::now(), local.revision());
         let has_acls = settings.acl.is_enabled;
-        let Settings { address, awaits_restore, .. } = settings;
+        let address = settings.address;
         let saver = files.clone().map(save::start);
         let mut agent = Agent::open(settings, local, files, rng::bytes(), Instant::ZERO)?;
         let (server, view) = (agent.take_server(), Arc::clone(agent.view()));
@@ -162,6 +163,7 @@ impl Driver {
         let driver = Self(Arc::new(Shared {
             view: RwLock::new(Arc::clone(&view)),
             gate: has_acls.then(|| RwLock::new(Arc::clone(agent.gate()))),
+            expects_restore: agent.expects_restore().into(),
             meter: agent.meter().clone(),
             memo: Arc::clone(agent.memo()),
             state: Mutex::new(State {
@@ -183,7 +185,6 @@ impl Driver {
             leaving: watch::Sender::new(Leaving::NotYet),
             stranded: Notify::new(),
             address,
-            awaits_restore,
             tls,
             pool: RenderPool::start().map_err(StartError::Thread)?,
         }));
@@ -208,7 +209,7 @@ impl Driver {
 
     /// Whether this server has taken the place of one of Consul's, and lacks its data. Then only the agent decides on a request.
     pub(crate) fn awaits_restore(&self, view: &View) -> bool {
-        self.0.awaits_restore && view.store.is_blank()
+        self.0.expects_restore.load(Ordering::Acquire) && view.store.is_blank()
     }
 
     /// The results that the agent's responses share.
@@ -300,6 +301,10 @@ impl Driver {
         // Read under the lock, so that the agent's time never runs backwards.
         let now = self.now();
         let result = call(&mut state, now);
+        // Readers on other threads load the flag for every request, so it is written only when it changes.
+        if self.0.expects_restore.load(Ordering::Relaxed) != state.agent.expects_restore() {
+            self.0.expects_restore.store(state.agent.expects_restore(), Ordering::Release);
+        }
         if !Arc::ptr_eq(&state.view, state.agent.view()) {
             // Before any response leaves, so that a client reads its own write.
             state.view = Arc::clone(state.agent.view());

@@ -11,6 +11,7 @@ use uwasa_agent::release;
 use uwasa_catalog::acl::{Authorizer, Resource, Secret};
 use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
+use uwasa_catalog::agent::pools::is_consul_server;
 use uwasa_catalog::api::{Operation, Operator, Request};
 use uwasa_catalog::http::{
     AgentRequest, Response, Wait, filter_members, filtered, listed, service_with_hash,
@@ -304,6 +305,12 @@ async fn force_leave(
     prune: bool,
     token: &Secret,
 ) -> Result<(), EndpointError> {
+    let was_awaited = prune && agent.driver.with(|it, now| it.release_consul_server(node, now));
+    // Gossip may not list that server of Consul, or one of Uwasa's servers may have taken over its name and must stay.
+    let is_named = |it: &Member| &*it.name == node && is_consul_server(&it.tags);
+    if was_awaited && !agent.gossip.lan.members().await.iter().any(is_named) {
+        return Ok(());
+    }
     let is_in_lan = force_out(&agent.gossip.lan, node, prune).await?;
     let wan_name =
         if is_in_lan { format!("{node}.{}", agent.config.datacenter) } else { node.to_owned() };

@@ -1,6 +1,7 @@
 //! The data directory: its lock, the files of a server, and those of the local state.
 
 mod directory;
+mod fingerprints;
 pub(crate) mod local_state;
 mod lock;
 pub(crate) mod takeover;

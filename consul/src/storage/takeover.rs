@@ -1,18 +1,24 @@
 //! The first start on a data directory of HashiCorp's Consul. Its files are only read, so that Consul can start on them again.
 //!
-//! Services and checks become local state. The files that both programs write in one format are copied to `uwasa/`.
+//! Services and checks become local state. The files that both programs write in one format are copied to `uwasa/`. If Consul
+//! runs on the directory again, the next start takes it over anew.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use uwasa_agent::file::{ReadError, read_text, write_atomically};
+use uwasa_catalog::agent::KNOWN_SERVERS_FILE;
 use uwasa_catalog::local::takeover::{Problem, Takeover};
 use uwasa_catalog::local::{Item, Record};
+use uwasa_platform::fs::{rename, sync_path};
 
+use super::fingerprints::{self, Fingerprints};
 use super::local_state::{self, Error, LocalStateDir, failed};
 
 const COPIES: &str = "uwasa";
+const COPIED_GOSSIP: &str = "uwasa/serf";
+const SERVER: &str = "server";
 const SHARED: [&str; 5] = [
     "serf/local.keyring",
     "serf/remote.keyring",
@@ -39,11 +45,48 @@ pub(crate) fn consul_log(data_dir: &str) -> Option<PathBuf> {
         .find(|path| !data_dir.is_empty() && path.exists())
 }
 
-/// Whether Consul has used this directory, and Uwasa has not.
-pub(crate) fn is_due(data_dir: &Path) -> bool {
+/// Whether the operator has moved Consul's Raft log out of a data directory after Uwasa had found it there.
+pub(crate) fn has_lost_consul_log(data_dir: &str) -> bool {
+    !data_dir.is_empty()
+        && consul_log(data_dir).is_none()
+        && fingerprints::has_seen_log(Path::new(data_dir))
+}
+
+/// Why an agent cannot start on a data directory that Consul has used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TakeoverError {
+    #[error(transparent)]
+    Files(#[from] Error),
+    /// Only the operator knows whether this was a way back, or an accidental start beside the only copy of the cluster's data.
+    #[error(
+        "Consul has run on {} after Uwasa ({file} has changed), so the data in server/ may be outdated. To move from Consul again, \
+         move server/ out of that directory. If Consul ran only by accident, keep Uwasa's data with: truncate -s 0 {}. See \
+         docs/consul/migration.md", dir.display(), dir.join(fingerprints::FILE).display()
+    )]
+    Outdated { dir: PathBuf, file: String },
+}
+
+fn has_copies(data_dir: &Path) -> bool {
+    data_dir.join(COPIED_GOSSIP).is_dir()
+}
+
+/// Whether Consul was the last program to use this directory.
+///
+/// # Errors
+/// Consul's files cannot be read, or this is a server that has data from before Consul's last run.
+pub(crate) fn is_due(data_dir: &Path, is_server: bool) -> Result<bool, TakeoverError> {
     let has = |name: &&str| data_dir.join(name).exists();
-    ![local_state::NAME, "server"].iter().any(has)
-        && ["serf/local.snapshot", "services", "checks"].iter().chain(&RAFT_LOGS).any(has)
+    let prints = Fingerprints::read(data_dir, has_copies(data_dir))?;
+    match prints.changed(&[local_state::NAME, SERVER, COPIED_GOSSIP]) {
+        Some(file) if is_server && has(&SERVER) => {
+            Err(TakeoverError::Outdated { dir: data_dir.into(), file: file.to_owned() })
+        }
+        Some(_) => Ok(true),
+        // Consul's files are as they were at the takeover, so they are outdated even if the operator has deleted `local/`.
+        None if prints.are_recorded() && has_copies(data_dir) => Ok(false),
+        None => Ok(![local_state::NAME, SERVER].iter().any(has)
+            && ["serf/local.snapshot", "services", "checks"].iter().chain(&RAFT_LOGS).any(has)),
+    }
 }
 
 /// The services and checks in Consul's files.
@@ -88,34 +131,45 @@ fn files(dir: &Path) -> Result<Vec<PathBuf>, Error> {
         .collect())
 }
 
-/// Consul has run on a data directory after Uwasa.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "Consul seems to have used {} after Uwasa, which would serve its own older data. To take over Consul's, delete local/, uwasa/ \
-     and a server's server/ there while Uwasa is stopped: see docs/consul/migration.md", .0.display()
-)]
-pub(crate) struct Outdated(PathBuf);
-
-/// Each program appends to its own gossip snapshot whenever it runs. A copy may change the times, so this stops no start.
-pub(crate) fn outdated(data_dir: &Path) -> Option<Outdated> {
-    let written = |dir: &Path| fs::metadata(dir.join("serf/local.snapshot")).ok()?.modified().ok();
-    (written(data_dir)? > written(&data_dir.join(COPIES))?).then(|| Outdated(data_dir.into()))
+/// Takes the directory over if that is due. The local state and the fingerprints appear last, so a crash repeats all of it.
+pub(crate) fn run(data_dir: &Path, is_server: bool) -> Result<(), TakeoverError> {
+    let record = || {
+        let has_copies = has_copies(data_dir);
+        Fingerprints::read(data_dir, has_copies)?.record(has_copies)
+    };
+    if is_due(data_dir, is_server)? {
+        take_over(data_dir)?;
+        record()?;
+    } else if let Err(error) = record() {
+        // An agent must be able to restart on a full disk.
+        tracing::warn!(target: "agent", "{error}");
+    }
+    Ok(())
 }
 
-/// Takes the directory over if that is due. The local state appears last, so a crash repeats all of it.
-pub(crate) fn run(data_dir: &Path) -> Result<(), Error> {
-    if !is_due(data_dir) {
-        if let Some(outdated) = outdated(data_dir) {
-            tracing::warn!(target: "agent", "{outdated}");
-        }
+/// Moves what an earlier move to Uwasa has left into a new folder `earlier-move-N`.
+fn set_aside(data_dir: &Path) -> Result<(), Error> {
+    let names = [local_state::NAME, SERVER, KNOWN_SERVERS_FILE, COPIES];
+    let found = Vec::from_iter(names.into_iter().filter(|name| data_dir.join(name).exists()));
+    let mut folders = (1..=u64::MAX).map(|number| data_dir.join(format!("earlier-move-{number}")));
+    let Some(aside) = folders.find(|it| !it.exists()).filter(|_| !found.is_empty()) else {
         return Ok(());
+    };
+    fs::create_dir(&aside).map_err(failed("create", &aside))?;
+    for name in found {
+        let from = data_dir.join(name);
+        rename(&from, &aside.join(name)).map_err(failed("move", &from))?;
     }
+    for dir in [&aside, data_dir] {
+        sync_path(dir).map_err(failed("sync", dir))?;
+    }
+    tracing::warn!(target: "agent", "Consul has used the data directory after Uwasa, whose older files are set aside in {}", aside.display());
+    Ok(())
+}
+
+fn take_over(data_dir: &Path) -> Result<(), Error> {
     let Found { records, problems } = read(data_dir)?;
-    // Consul has run here since Uwasa wrote this file, so the cluster that it names need not be this node's any more.
-    let known_servers = data_dir.join(uwasa_catalog::agent::KNOWN_SERVERS_FILE);
-    if known_servers.exists() {
-        fs::remove_file(&known_servers).map_err(failed("remove", &known_servers))?;
-    }
+    set_aside(data_dir)?;
     let copies = data_dir.join(COPIES);
     fs::create_dir_all(copies.join("serf")).map_err(failed("create", &copies))?;
     for name in SHARED.into_iter().filter(|name| data_dir.join(name).exists()) {

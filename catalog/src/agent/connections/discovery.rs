@@ -39,6 +39,7 @@ impl Connections<'_> {
         );
         let has_stranger = self.shared.links.dialled.values().any(|it| !chooser.admits(&it.name));
         self.shared.consul.has_fetched &= !review.is_changed;
+        self.shared.name_consul_servers();
         self.follow_kind();
         if review.needs_sync {
             self.local_sync().request_sync(true);

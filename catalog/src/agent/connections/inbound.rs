@@ -30,6 +30,7 @@ fn is_of_agents(change: &Change) -> bool {
 impl Connections<'_> {
     pub(in crate::agent) fn on_accepted(&mut self, sent: &Hello, mut peer: Hello) -> LinkId {
         self.announce_leaderless();
+        self.follow_consul_servers(&peer);
         let foreign = peer.is_foreign(&self.shared.datacenter).then_some(self.now);
         if foreign.is_some() {
             // Whatever it takes this server for, it has no part in Raft here.
@@ -71,7 +72,8 @@ impl Connections<'_> {
         let (datacenter, acl) = (self.shared.datacenter.to_string(), self.shared.gate.policy());
         let (awaits_restore, origin) = (self.shared.lacks_restore(), self.origin_for(&hello));
         let origin = origin.cloned().map(Box::new);
-        let hello = Hello { datacenter, acl, awaits_restore, origin, ..hello };
+        let consul_servers = self.shared.awaited.released.clone();
+        let hello = Hello { datacenter, acl, awaits_restore, consul_servers, origin, ..hello };
         // Servers act on the greetings of a move, so an older one must not be the last on any of their links.
         let is_for_all = hello.halted_at.or(self.shared.hello.halted_at).is_some();
         let callers =
@@ -84,9 +86,39 @@ impl Connections<'_> {
         self.shared.hello = hello;
     }
 
-    /// Sends a new greeting if the published state has outdated the last one.
+    /// Takes the servers of Consul that a caller's greeting names, and passes them on to the other servers.
+    fn follow_consul_servers(&mut self, peer: &Hello) {
+        if !peer.consul_servers.is_empty() {
+            self.shared.learn_consul_servers(peer);
+            self.review_hello();
+        }
+    }
+
+    /// See [`Agent::release_consul_server`](crate::agent::Agent::release_consul_server).
+    pub(in crate::agent) fn release_consul_server(&mut self, name: &str) -> bool {
+        if !self.shared.release_consul_server(name) {
+            return false;
+        }
+        if self.shared.is_server() {
+            self.review_hello();
+        } else {
+            self.shared.name_consul_servers();
+            // A server reads only the first greeting on a client's link.
+            if !self.shared.consul.are_used {
+                self.reconnect();
+            }
+        }
+        true
+    }
+
+    /// On a server: sends a new greeting if the published state, gossip or another greeting has outdated the last one.
     pub(in crate::agent) fn review_hello(&mut self) {
+        if !self.shared.is_server() {
+            return;
+        }
+        self.shared.review_awaited();
         if self.shared.hello.awaits_restore != self.shared.lacks_restore()
+            || self.shared.hello.consul_servers != self.shared.awaited.released
             || self.shared.hello.origin.as_deref() != self.origin_for(&self.shared.hello)
         {
             self.set_hello(self.shared.hello.clone());
@@ -145,6 +177,7 @@ impl Connections<'_> {
                 self.shared.tell_server(server::Input::Bootstrap(from, message));
             }
             Message::Hello(hello) if from != 0 && hello.id == from => {
+                self.follow_consul_servers(&hello);
                 self.meet_caller(hello);
             }
             Message::Call(number, request, is_forwarded) => {

@@ -88,8 +88,12 @@ impl Agent {
     }
 
     pub(super) fn on_member(&mut self, member: Arc<Member>) {
+        let runs_consul = member.consul.is_some();
         if self.membership().note_member(member) {
             self.connections().discover();
+        }
+        if runs_consul {
+            self.connections().review_hello();
         }
         self.membership().request_reconcile();
     }
@@ -97,6 +101,7 @@ impl Agent {
     pub(super) fn on_members(&mut self, members: Vec<Arc<Member>>) {
         self.connections().take_turn(&members);
         self.membership().note_members(members);
+        self.connections().review_hello();
         self.connections().discover();
         self.membership().request_reconcile();
     }

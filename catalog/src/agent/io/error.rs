@@ -91,6 +91,13 @@ pub enum ClusterError {
          Consul, or move raft/ away and restart the servers to begin empty"
     )]
     AwaitsRestore,
+    /// The cluster has no data, and has learned of the servers of Consul with these names from gossip or from a client.
+    #[doc(hidden)]
+    #[error(
+        "the servers have no data, and wait for that of Consul's servers ({0}): run consul snapshot restore with a backup of \
+         Consul. To begin empty instead, stop Consul's servers, and run for each of them: consul force-leave -prune NAME"
+    )]
+    AwaitsDataOf(String),
     /// An error of another server that says nothing about the request, as it was sent.
     #[doc(hidden)]
     #[error("{0}")]
@@ -134,6 +141,7 @@ impl ClusterError {
             | Self::Denied(_)
             | Self::NotPrimary
             | Self::AwaitsRestore
+            | Self::AwaitsDataOf(_)
             | Self::Full(_)
             | Self::Local(Failed::Full { .. })
             | Self::Remote(_) => true,

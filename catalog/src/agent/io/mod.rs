@@ -83,6 +83,9 @@ pub struct Settings {
     /// This server's data directory holds Consul's Raft log. While its own state is blank it refuses requests for data,
     /// which clients would take for lost.
     pub awaits_restore: bool,
+    /// The operator has moved Consul's Raft log out of this server's data directory, so it waits for no server of Consul.
+    #[doc(hidden)]
+    pub begins_empty: bool,
     /// `use_streaming_backend`: a client answers reads of the API from subscriptions.
     #[doc(hidden)]
     pub subscribes: bool,
@@ -116,6 +119,7 @@ impl Settings {
             default_query_time: Duration::from_secs(300),
             max_query_time: Duration::from_secs(600),
             awaits_restore: false,
+            begins_empty: false,
             subscribes: true,
             shared_snapshot: None,
             serves_subscriptions: true,

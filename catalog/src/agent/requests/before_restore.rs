@@ -1,5 +1,8 @@
 //! What a server refuses between a move from Consul and the restore. Clients keep running, and would take its empty state for real.
 
+#[cfg(test)]
+mod tests;
+
 use super::Requests;
 use super::task::{Origin, Task};
 use crate::agent::shared::{is_server_node, is_unused};
@@ -10,7 +13,7 @@ use crate::rpc::{BackupCall, Credential, RpcRequest};
 impl Requests<'_> {
     pub(super) fn needs_restore(&self, task: &Task) -> bool {
         let store = &*self.shared.view.store;
-        if !self.shared.settings.awaits_restore
+        if !self.shared.expects_restore()
             || !store.is_blank()
             || task.credential == Credential::Server
         {

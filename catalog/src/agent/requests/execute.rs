@@ -34,7 +34,8 @@ impl Requests<'_> {
         let Some(task) = self.route_acl(task) else { return };
         let request = Arc::clone(&task.request);
         if self.needs_restore(&task) {
-            return self.finish(task, Err(ClusterError::AwaitsRestore));
+            let error = self.shared.restore_error();
+            return self.finish(task, Err(error));
         }
         // A read is judged when it answers.
         match (&*request, task.read()) {

@@ -63,7 +63,9 @@ impl Requests<'_> {
         match &*task.request {
             _ if error.is_outdated() => RpcResponse::Outdated,
             // A view keeps its rows as in any outage.
-            _ if matches!(error, ClusterError::AwaitsRestore) && task.followed_call().is_some() => {
+            _ if matches!(error, ClusterError::AwaitsRestore | ClusterError::AwaitsDataOf(_))
+                && task.followed_call().is_some() =>
+            {
                 RpcResponse::NotLeader
             }
             RpcRequest::Api(_) if tries_elsewhere => RpcResponse::NotLeader,
@@ -75,6 +77,7 @@ impl Requests<'_> {
                     | ClusterError::Denied(_)
                     | ClusterError::NotPrimary
                     | ClusterError::AwaitsRestore
+                    | ClusterError::AwaitsDataOf(_)
             ) =>
             {
                 RpcResponse::Done(Err(error.to_string()))

@@ -38,6 +38,8 @@ impl Shared {
         if self.settings.mutant.is(Mutant::RetiredServersBootFirst) {
             chooser.memory.predecessors.clear();
         }
+        // These servers work, so a later move must wait for their data even if one has the name of a pruned member.
+        self.awaited.released.clear();
         self.remember_choice(before);
     }
 

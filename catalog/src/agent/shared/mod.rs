@@ -6,6 +6,7 @@
 //!   timers and the outputs.
 //! - **May call** no other part.
 
+mod awaited;
 mod choice;
 mod consul_servers;
 mod credentials;
@@ -30,6 +31,7 @@ use uuid::{Builder, Uuid};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
 
+use awaited::Awaited;
 pub(super) use choice::REVIEW_INTERVAL;
 pub use choice::{Claim, ClaimError};
 use consul_servers::ConsulServers;
@@ -82,6 +84,7 @@ pub(super) struct Shared {
     pub(super) wan: Wan,
     pub(super) discovery: Discovery,
     pub(super) consul: ConsulServers,
+    pub(super) awaited: Awaited,
     pub(super) obstacles: Obstacles,
     pub(super) timers: Timers,
     pub(super) outputs: VecDeque<Output>,
@@ -115,6 +118,7 @@ impl Shared {
         let (mut rng, mut server_seed) = (Rng::from_seed(seed), [0; 32]);
         rng.fill(&mut server_seed);
         let discovery = Discovery::new(files.as_deref());
+        let awaited = files.as_deref().filter(|_| settings.server.is_some()).map(Awaited::read);
         let open = |server| {
             let address = SocketAddr::new(settings.address, settings.server_port).to_string();
             let Settings { mutant, memory, .. } = settings;
@@ -157,6 +161,7 @@ impl Shared {
             wan: Wan::default(),
             discovery,
             consul: ConsulServers::default(),
+            awaited: awaited.unwrap_or_default(),
             obstacles: Obstacles::default(),
             timers: Timers::default(),
             outputs: VecDeque::new(),

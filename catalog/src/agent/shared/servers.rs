@@ -21,13 +21,17 @@ pub(in crate::agent) fn is_server_node(store: &Store, node: &str) -> bool {
 /// Whether a state holds only what its servers have registered of themselves. Releases before 0.1.4 let a cluster serve its
 /// catalog without a restore, and such a cluster keeps doing so.
 pub(in crate::agent) fn is_unused(store: &Store) -> bool {
-    store.is_blank() && store.services().all().all(|row| is_server_node(store, &row.node))
+    store.is_blank()
+        && !store.keys().has_tombstones()
+        && store.sessions().all().next().is_none()
+        && store.queries().all().next().is_none()
+        && store.services().all().all(|row| is_server_node(store, &row.node))
 }
 
 impl Shared {
     /// See [`Hello::awaits_restore`](crate::rpc::Hello::awaits_restore).
     pub(in crate::agent) fn lacks_restore(&self) -> bool {
-        self.settings.awaits_restore && self.view.has_state() && is_unused(&self.view.store)
+        self.expects_restore() && self.view.has_state() && is_unused(&self.view.store)
     }
 
     pub(in crate::agent) fn claiming_cluster(&self) -> Result<ClusterId, ClaimError> {

@@ -143,10 +143,12 @@ impl Report {
         if config.server && dir.join("server_metadata.json").exists() {
             self.works.push("with a warning: on the way back, Consul refuses to start once it has not run for server_rejoin_age_max (default 168h): raise that key first".to_owned());
         }
-        if let Some(outdated) = takeover::outdated(dir).filter(|_| !takeover::is_due(dir)) {
-            return self.block(outdated);
-        }
-        match takeover::is_due(dir).then(|| takeover::read(dir)) {
+        // A flag that the files do not show may make this agent a server.
+        let is_due = match takeover::is_due(dir, true) {
+            Ok(is_due) => is_due,
+            Err(error) => return self.block(error),
+        };
+        match is_due.then(|| takeover::read(dir)) {
             None => self.no_effect.push(format!(
                 "{} has nothing to take over, or Uwasa has used it already",
                 dir.display()

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -219,6 +220,109 @@ fn a_catalog_that_is_in_use_beside_raft_db_is_still_served() {
     assert_eq!(agent.start().ready().get("/v1/catalog/service/db")[0]["Node"], "ext");
 }
 
+/// Changes the data directory as a run of Consul does that deregisters the service `idle`.
+fn run_consul(agent: &Agent) {
+    let data = agent.dir.path().join("data");
+    fs::write(data.join("serf/local.snapshot"), "clock: 9\n").unwrap();
+    fs::remove_file(data.join("services/ec2f993aec2c27fc750119ab17b16cdb")).unwrap();
+}
+
+fn set_time(agent: &Agent, name: &str, time: SystemTime) {
+    let file = fs::File::options().append(true).open(agent.dir.path().join("data").join(name));
+    file.unwrap().set_modified(time).unwrap();
+}
+
+/// A stopped server that has taken over Consul's data directory, and has restored its backup.
+fn moved_server() -> Agent {
+    let (mut agent, _) = on_consuls_directory();
+    assert_eq!(command(agent.start().ready(), &["snapshot", "restore", BACKUP]).0, Some(0));
+    agent.stop(Signal::SIGKILL);
+    agent
+}
+
+fn assert_refuses_to_start(agent: &mut Agent) {
+    assert_eq!(agent.start().end().code(), Some(1));
+    assert!(agent.log().contains("move server/ out"), "{}", agent.log());
+}
+
+#[test]
+fn a_server_serves_no_data_from_before_consuls_last_run() {
+    let mut agent = moved_server();
+    run_consul(&agent);
+    assert_refuses_to_start(&mut agent);
+    let data = agent.dir.path().join("data");
+    fs::rename(data.join("server"), agent.dir.path().join("old")).unwrap();
+    let local = files(&data.join("local")).into_values().collect::<Vec<_>>();
+    assert!(agent.start().ready().get("/v1/agent/services")["idle"].is_null());
+    assert_eq!(agent.send("GET", "/v1/kv/count", &Value::Null).status, 500);
+    assert_eq!(files(&data.join("earlier-move-1/local")).into_values().collect::<Vec<_>>(), local);
+}
+
+#[test]
+fn a_server_keeps_its_data_after_an_accidental_run_of_consul() {
+    let mut agent = moved_server();
+    run_consul(&agent);
+    fs::write(agent.dir.path().join("data/consul-fingerprints"), "").unwrap();
+    assert_eq!(agent.start().ready().get("/v1/kv/count?raw"), 2);
+    agent.stop(Signal::SIGKILL);
+    fs::write(agent.dir.path().join("data/raft/raft.db"), "a later term").unwrap();
+    assert_refuses_to_start(&mut agent);
+}
+
+#[test]
+fn new_times_and_deleted_files_of_consul_are_no_second_move() {
+    let mut agent = moved_server();
+    let data = agent.dir.path().join("data");
+    let sample = include_str!("../../data/from-consul/consul-fingerprints");
+    assert_eq!(fs::read_to_string(data.join("consul-fingerprints")).unwrap(), sample);
+    set_time(&agent, "serf/local.snapshot", SystemTime::now() + Duration::from_secs(600));
+    for folder in ["raft", "services"] {
+        fs::remove_dir_all(data.join(folder)).unwrap();
+    }
+    assert_eq!(agent.start().ready().get("/v1/kv/count?raw"), 2);
+}
+
+#[test]
+fn the_times_of_the_files_show_a_second_move_after_a_release_without_fingerprints() {
+    let mut agent = moved_server();
+    fs::remove_file(agent.dir.path().join("data/consul-fingerprints")).unwrap();
+    set_time(&agent, "raft/raft.db", SystemTime::now() + Duration::from_secs(600));
+    assert_refuses_to_start(&mut agent);
+    set_time(&agent, "raft/raft.db", SystemTime::UNIX_EPOCH);
+    assert_eq!(agent.start().ready().get("/v1/kv/count?raw"), 2);
+}
+
+#[test]
+fn a_client_takes_the_directory_over_again_after_consul_has_run_on_it() {
+    let mut agent = Agent::new(&json!({}), false);
+    copy_fixture("from-consul/data", &agent.dir.path().join("data"));
+    let has_idle = |agent: &mut Agent| {
+        agent.start();
+        let services = wait_for("the agent answers", || agent.try_get("/v1/agent/services"));
+        agent.stop(Signal::SIGKILL);
+        services["idle"].is_object()
+    };
+    assert!(has_idle(&mut agent));
+    run_consul(&agent);
+    assert!(!has_idle(&mut agent));
+}
+
+#[test]
+fn a_server_waits_for_a_stored_server_of_consul_until_that_is_pruned() {
+    let mut agent = server();
+    agent.stop(Signal::SIGKILL);
+    let sample = include_str!("../../data/from-consul/consul-servers.json");
+    fs::write(agent.dir.path().join("data/server/consul-servers.json"), sample).unwrap();
+    agent.start().ready();
+    let answers = |agent: &Agent| {
+        let dns = exchange(agent.ip, &question("none.service.consul", 1), false).unwrap();
+        (agent.send("GET", "/v1/kv/a?stale", &Value::Null).status, dns[3] & 15)
+    };
+    assert_eq!(answers(&agent), (500, 2));
+    assert_eq!(command(&agent, &["force-leave", "-prune", "n2"]).0, Some(0));
+    assert_eq!(answers(&agent), (404, 3));
+}
+
 #[test]
 fn migrate_check_sorts_its_findings_and_changes_nothing() {
     let (mut agent, before) = on_consuls_directory();
@@ -275,10 +379,7 @@ fn migrate_check_blocks_a_sidecar_and_the_files_of_an_earlier_move() {
     assert_eq!(found(&agent), [false; 2]);
     agent.config["service"] = json!({"name": "a", "connect": {"sidecar_service": {}}});
     agent.save();
-    let snapshot = fs::File::create(agent.dir.path().join("data/serf/local.snapshot")).unwrap();
-    snapshot
-        .set_modified(std::time::SystemTime::now() + std::time::Duration::from_secs(600))
-        .unwrap();
+    run_consul(&agent);
     assert_eq!(found(&agent), [true; 2]);
 }
 

@@ -1,0 +1,134 @@
+//! When servers without Consul's Raft log wait for its data, and what ends the wait.
+#![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::json;
+
+use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT};
+use crate::agent::{ConsulServer, Input, KNOWN_SERVERS_FILE, Member, MemberStatus, Output};
+use crate::rpc::{Hello, Message};
+use crate::storage::{Files as _, MemoryFiles};
+
+/// A new server with a disk, which no client has met.
+fn new_server() -> Net {
+    let mut net = Net::new();
+    net.isolate(CLIENT);
+    net.disks.insert(PRIMARY, MemoryFiles::new());
+    restart(&mut net, PRIMARY);
+    net
+}
+
+fn restart(net: &mut Net, n: u8) {
+    net.isolate(n);
+    net.isolated.remove(&n);
+    net.start(n);
+    if net.isolated.contains(&CLIENT) {
+        // The net lists the client in gossip even while it is isolated.
+        net.input(PRIMARY, Input::Reaped("n1".into()));
+        net.pass(3);
+    }
+}
+
+/// Starts a client that has last worked with Consul's servers `a` and `b`, which gossip no longer lists.
+fn start_client_of_consul(net: &mut Net) {
+    let addresses = json!({"a": "192.0.2.8:8300", "b": "192.0.2.9:8300"});
+    let (known, disk) = (json!({"addresses": addresses, "consul": true}), MemoryFiles::new());
+    disk.replace(KNOWN_SERVERS_FILE, known.to_string().as_bytes()).unwrap();
+    net.disks.insert(CLIENT, disk);
+    restart(net, CLIENT);
+}
+
+fn meet_consul(net: &mut Net) {
+    let member = Member::new("a", [192, 0, 2, 8].into(), MemberStatus::Alive, "a", None);
+    let tags = [("role", "consul"), ("acls", "0")].into_iter().collect();
+    net.input(PRIMARY, Input::Member(Arc::new(member.with_consul(ConsulServer::of(&tags)))));
+    net.pass(3);
+}
+
+fn prune(net: &mut Net, n: u8, name: &str) -> bool {
+    let now = net.now;
+    let was_awaited = net.agent(n).release_consul_server(name, now);
+    net.pass(3);
+    was_awaited
+}
+
+/// Whether a write through this agent is refused with the remedy.
+fn waits(net: &mut Net, n: u8) -> bool {
+    let (status, answer) = net.put(n, ROOT, "kv/k", &1.into());
+    assert!(status == 200 || answer.to_string().contains("force-leave -prune"), "{answer}");
+    status != 200
+}
+
+#[test]
+fn a_client_of_consul_makes_new_servers_wait_until_every_name_is_pruned() {
+    for at in [PRIMARY, CLIENT] {
+        let mut net = new_server();
+        net.ok(PRIMARY, ROOT, "agent/service/register", &json!({"Name": "exporter"}));
+        net.pass(3);
+        start_client_of_consul(&mut net);
+        assert!(waits(&mut net, CLIENT) && waits(&mut net, PRIMARY));
+        assert!(prune(&mut net, at, "a") && !prune(&mut net, at, "unknown"));
+        assert!(waits(&mut net, CLIENT));
+        assert!(prune(&mut net, at, "b"));
+        assert!(!waits(&mut net, CLIENT));
+    }
+}
+
+#[test]
+fn the_wait_and_its_end_outlast_a_restart_of_the_server() {
+    let mut net = new_server();
+    meet_consul(&mut net);
+    restart(&mut net, PRIMARY);
+    assert!(waits(&mut net, PRIMARY));
+    assert!(prune(&mut net, PRIMARY, "a"));
+    restart(&mut net, PRIMARY);
+    meet_consul(&mut net);
+    assert!(!waits(&mut net, PRIMARY));
+}
+
+#[test]
+fn a_member_that_gossip_reaps_is_still_awaited() {
+    let mut net = new_server();
+    meet_consul(&mut net);
+    net.input(PRIMARY, Input::Reaped("a".into()));
+    net.pass(200);
+    assert!(waits(&mut net, PRIMARY));
+}
+
+#[test]
+fn an_established_cluster_serves_beside_a_server_of_consul() {
+    for (path, body, holds_data) in [
+        ("agent/service/register", json!({"Name": "web"}), false),
+        ("catalog/register", json!({"Node": "outside", "Address": "192.0.2.7"}), false),
+        ("query", json!({"Name": "q", "Service": {"Service": "web"}}), true),
+        ("kv/own", json!(1), true),
+    ] {
+        let mut net = new_server();
+        net.ok(PRIMARY, ROOT, path, &body);
+        net.pass(3);
+        meet_consul(&mut net);
+        if holds_data {
+            start_client_of_consul(&mut net);
+        }
+        assert!(!waits(&mut net, PRIMARY), "{path}");
+    }
+}
+
+#[test]
+fn a_server_learns_the_names_from_its_own_cluster_and_passes_them_on() {
+    let mut net = new_server();
+    let (own, now) = (net.agent(PRIMARY).hello().clone(), net.now);
+    let consul_servers = BTreeMap::from([("a".to_owned(), false)]);
+    for (cluster, is_told) in [(Some(7), false), (own.cluster, true)] {
+        let peer = Hello { id: 9, cluster, consul_servers: consul_servers.clone(), ..own.clone() };
+        let server = net.agent(PRIMARY);
+        server.accept(&own, Hello::default(), now);
+        server.accept(&own, peer, now);
+        let greets = std::iter::from_fn(|| server.next_output()).any(|it| {
+            matches!(it, Output::Send(_, Message::Hello(it)) if it.consul_servers == consul_servers)
+        });
+        assert_eq!((greets, server.expects_restore()), (is_told, is_told));
+    }
+}
