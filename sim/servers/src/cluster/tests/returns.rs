@@ -190,6 +190,69 @@ fn a_recovery_goes_ahead_beside_empty_servers_and_takes_them_along() {
     assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
 }
 
+/// Stops a server, damages its identity or the middle of its WAL, and starts it with a request to recover.
+fn recover_damaged(world: &mut Testbed, server: usize, is_identity: bool) {
+    world.lose(server);
+    let files = world.files(server);
+    let names = files.list("server").unwrap().into_iter();
+    let prefix = if is_identity { "identity" } else { "log-" };
+    let name = format!("server/{}", names.filter(|it| it.starts_with(prefix)).max().unwrap());
+    let mut bytes = files.read(&name).unwrap();
+    let value = bytes.windows(6).position(|it| it == b"middle");
+    bytes[if is_identity { 3 } else { value.unwrap() }] ^= 1;
+    files.replace(&name, &bytes).unwrap();
+    files.replace(RECOVER, b"").unwrap();
+    world.boot(server);
+}
+
+fn cluster_with_writes() -> Testbed {
+    let (mut world, leader) = cluster(1);
+    for (key, value) in [("k", "1"), ("other", "middle"), ("other", "late"), ("other", "last")] {
+        put(&mut world, leader, &format!("/v1/kv/{key}"), value);
+        world.pass(SECOND);
+    }
+    world
+}
+
+#[test]
+fn a_damaged_server_drops_its_recovery_beside_a_leader() {
+    for is_identity in [false, true] {
+        let mut world = cluster_with_writes();
+        recover_damaged(&mut world, 0, is_identity);
+        world.pass(20 * SECOND);
+        assert!(!world.files(0).exists(RECOVER));
+        let (status, error) = ask(&mut world, 0, "GET", "/v1/status/ready", "");
+        assert!(status == 429 && error.contains("its data is damaged"), "{error}");
+        assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw&stale"), 1);
+        // A later outage must not revive the request.
+        (1..3).for_each(|it| world.lose(it));
+        world.pass(20 * SECOND);
+        assert!(world.agent(0).server().unwrap().replica().is_none());
+    }
+}
+
+#[test]
+fn a_damaged_server_recovers_once_no_other_server_with_data_runs() {
+    for is_identity in [false, true] {
+        let mut world = cluster_with_writes();
+        world.lose(2);
+        recover_damaged(&mut world, 0, is_identity);
+        world.pass(20 * SECOND);
+        let error = ask(&mut world, 0, "GET", "/v1/status/ready", "").1;
+        assert!(error.contains("n1 runs with data"), "{error}");
+        world.lose(1);
+        let voters = [0, world.add(), world.add()];
+        wait_for_voters(&mut world, &voters);
+        assert_eq!(get(&mut world, CLIENT, "/v1/kv/k?raw"), 1);
+        let (status, value) = ask(&mut world, CLIENT, "GET", "/v1/kv/other?raw", "");
+        assert_eq!((status, &*value), if is_identity { (200, "last") } else { (404, "") });
+        if !is_identity {
+            // The testbed takes all clusters for one history, and this recovery has dropped the entries behind the damage.
+            world.unchecked = &["acknowledged", "replicas_equal"];
+        }
+    }
+}
+
 #[test]
 fn no_marker_stays_on_a_working_server() {
     let (mut world, _) = cluster(1);
