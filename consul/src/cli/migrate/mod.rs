@@ -212,6 +212,11 @@ impl Report {
             let names = inventory.names(what).join("\n");
             section.push(format!("a restore leaves out {what} ({count})\n{names}"));
         }
+        // A token that cannot read the service gets an empty list, and the warning is not worth failing the check for.
+        let daemons = call.api.get::<Vec<Value>>("/v1/catalog/service/consul-snapshot", &[]);
+        if daemons.is_ok_and(|it| !it.is_empty()) {
+            self.works.push("with a warning: Uwasa's snapshot agent never prunes backups of Consul's servers, which have no cluster ID: delete them yourself. It has no cloud storage: upload with -copy-command".to_owned());
+        }
         let saved = inventory.kept.iter().find(|(what, _)| **what == "ACL auth methods");
         if let Some((_, saved)) = saved {
             self.auth_methods(call, usize::try_from(*saved).unwrap_or(usize::MAX))?;

@@ -18,6 +18,7 @@ const LOCK: &str = "/v1/kv/consul-snapshot/lock";
 /// The first such interval lasts from 1970 to 2198, so no test crosses its end.
 const ENDLESS: &str = "-interval=2000000h";
 const OLD: &str = "consul-1500000000000000000.snap";
+const CONSULS_BACKUP: &[u8] = include_bytes!("../../data/from-consul/shop.snap");
 
 fn start(agent: &Agent, token: &str, flags: &[&str]) -> Process {
     let mut command = Command::new(program());
@@ -211,24 +212,43 @@ fn damaged_backups_do_not_push_out_an_intact_one() {
     assert!(names.len() == 4 && names[0] == first[2], "only the empty file is left: {names:?}");
 }
 
-/// Answers one request with `body`, and returns the flag that names its address.
-fn serve_once(body: Vec<u8>) -> String {
+/// Stands in for an agent: `answer` gets a request's first line and returns the body. Returns the flag that names its address.
+fn serve(answer: impl Fn(&str) -> Vec<u8> + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let flag = format!("-http-addr={}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().unwrap();
-        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
-        let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
-        stream.write_all(&[head.into_bytes(), body].concat()).unwrap();
+        for mut stream in listener.incoming().map(Result::unwrap) {
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let body = answer(&lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>()[0]);
+            let length = body.len();
+            let head =
+                format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n");
+            stream.write_all(&[head.into_bytes(), body].concat()).unwrap();
+        }
     });
     flag
+}
+
+#[test]
+fn migrate_check_tells_users_of_consuls_snapshot_agent_that_their_backups_are_not_pruned() {
+    let agent = Agent::new(&json!({}), true);
+    for (daemons, is_named) in [("[]", false), ("[{}]", true)] {
+        let address = serve(move |request| match request {
+            _ if request.contains("/v1/snapshot") => CONSULS_BACKUP.to_vec(),
+            _ if request.contains("/v1/catalog/service/consul-snapshot") => daemons.into(),
+            _ => b"[]".to_vec(),
+        });
+        let text = command(&agent, &["migrate", "check", &address]).1;
+        assert!(text.contains("in a backup of Consul"), "{text}");
+        assert_eq!(text.contains("never prunes"), is_named, "{text}");
+    }
 }
 
 #[test]
 fn backups_without_a_cluster_id_do_not_prune_each_other() {
     let agent = Agent::new(&json!({}), true);
     for count in 1..=2 {
-        let address = serve_once(include_bytes!("../../data/from-consul/shop.snap").to_vec());
+        let address = serve(|_| CONSULS_BACKUP.to_vec());
         let (status, text) = once(&agent, &[&address, "-local-path=a", "-retain=1"]);
         assert!(status == Some(0) && text.contains("without a cluster ID"), "{text}");
         assert!(text.contains(&format!("has {count}:")), "{text}");
@@ -243,7 +263,8 @@ fn the_backup_of_a_lagging_server_does_not_push_out_a_newer_state() {
     agent.write("/v1/kv/later", "data");
     let flags = ["-local-path=a", "-retain=1"];
     assert_eq!(once(&agent, &flags).0, Some(0));
-    let address = serve_once(fs::read(agent.dir.path().join("lagging")).unwrap());
+    let lagging = fs::read(agent.dir.path().join("lagging")).unwrap();
+    let address = serve(move |_| lagging.clone());
     let (_, text) = once(&agent, &[&[&*address], &flags[..]].concat());
     assert!(text.contains("a higher index") && files(&agent, "a").len() == 2, "{text}");
     assert_eq!((once(&agent, &flags).0, files(&agent, "a").len()), (Some(0), 1));
@@ -379,7 +400,7 @@ fn a_lost_lock_stops_the_copy_command() {
 fn a_download_that_fails_verification_is_not_kept_and_prunes_nothing() {
     let agent = Agent::new(&json!({}), true);
     write(&agent, &format!("saved/{OLD}"), "");
-    let address = serve_once(b"garbage".to_vec());
+    let address = serve(|_| b"garbage".to_vec());
     let (status, text) = once(&agent, &[&address, "-local-path=saved", "-retain=1"]);
     assert!(status == Some(1) && text.contains("Error verifying snapshot"), "{text}");
     assert_eq!(files(&agent, "saved"), [OLD]);
