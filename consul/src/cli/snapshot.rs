@@ -23,7 +23,7 @@ use super::call::{Call, CommandResult};
 use super::error::{CliError, Context as _, QUERYING};
 use super::text::pairs;
 use super::{say, warn};
-use crate::backup::archive::{self, ArchiveError, Contents};
+use crate::backup::archive::{self, ArchiveError, Contents, HEAD_BYTES};
 use crate::{http_client, storage};
 
 const PATH: &str = "/v1/snapshot";
@@ -223,18 +223,18 @@ fn open(call: &Call) -> Result<File, CliError> {
 }
 
 /// A file as the body of a request. It blocks, which a command with one request can afford.
-struct FileBody(File);
+struct FileBody(io::Chain<io::Cursor<Vec<u8>>, File>);
 
 impl Body for FileBody {
     type Data = Bytes;
     type Error = io::Error;
 
     fn poll_frame(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let mut chunk = Vec::new();
-        Poll::Ready(match (&self.0).take(CHUNK_BYTES).read_to_end(&mut chunk) {
+        Poll::Ready(match (&mut self.0).take(CHUNK_BYTES).read_to_end(&mut chunk) {
             Ok(0) => None,
             read => Some(read.map(|_| Frame::data(chunk.into()))),
         })
@@ -242,7 +242,17 @@ impl Body for FileBody {
 }
 
 pub(super) fn restore(call: &Call) -> CommandResult {
-    let sent = call.api.transfer("PUT", PATH, FileBody(open(call)?).boxed());
+    let file = open(call)?;
+    // The file may be a pipe, so what is read here is sent from memory.
+    let beginning = || {
+        let mut head = Vec::new();
+        (&file).take(HEAD_BYTES).read_to_end(&mut head)?;
+        Ok([archive::missing_marker(&head)?, head].concat())
+    };
+    let path = call.only(SnapshotError::NoFile)?.to_owned();
+    let beginning = beginning().map_err(|error| SnapshotError::Open { path, error })?;
+    let body = FileBody(io::Cursor::new(beginning).chain(file));
+    let sent = call.api.transfer("PUT", PATH, body.boxed());
     let losses =
         call.api.runtime.block_on(async { sent.await?.collect().await.map_err(ApiError::Body) });
     let losses = losses.context("Error restoring snapshot")?.to_bytes();

@@ -10,7 +10,6 @@ use tempfile::NamedTempFile;
 use tracing::{debug, info, warn};
 use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
-use uwasa_platform_runtime::files::restrict;
 
 use super::SnapshotAgentError;
 use super::schedule::{self, file_name, id_of};
@@ -143,7 +142,6 @@ impl Directory {
         let mut original = File::open(source.path(id)).map_err(|error| source.error(error))?;
         let mut copy = || {
             let mut file = snapshot::spool(&self.path(id))?;
-            restrict(file.path(), 0o600)?;
             io::copy(&mut original, file.as_file_mut())?;
             file.rewind().map(|()| file)
         };

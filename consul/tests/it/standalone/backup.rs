@@ -1,14 +1,14 @@
 //! Backup and restore.
 
-use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, TcpStream};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread::scope;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
 use uwasa_core::rng::Rng;
 
-use super::{put, server};
+use super::{command, put, server};
 use crate::support::agent::{Agent, Response, call};
 
 fn get(agent: &Agent, target: &str) -> Response {
@@ -87,4 +87,22 @@ fn a_stored_backup_with_the_file_that_consul_refuses_is_restored() {
     assert_eq!(restored.status, 200, "{}", restored.text());
     assert_eq!(agent.get("/v1/kv/?keys"), json!(["colour"]));
     assert_eq!(get(&agent, "/v1/kv/colour?raw").text(), "blue");
+}
+
+#[test]
+fn restore_sends_a_backup_of_an_earlier_release_with_the_file_that_consul_refuses() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = format!("-http-addr={}", listener.local_addr().unwrap());
+    let first_file = std::thread::spawn(move || {
+        let mut upload = BufReader::new(listener.accept().unwrap().0);
+        // This skips the headers, and then the size of the first chunk.
+        let mut lines = (&mut upload).lines().skip_while(|it| !it.as_ref().unwrap().is_empty());
+        lines.nth(1);
+        let mut name = [0; 16];
+        flate2::read::GzDecoder::new(upload).read_exact(&mut name).unwrap();
+        name
+    });
+    let backup = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/origin/backup.tgz");
+    command(&Agent::new(&json!({}), true), &["snapshot", "restore", &address, backup]);
+    assert_eq!(&first_file.join().unwrap(), b"uwasa-format.txt");
 }
