@@ -275,7 +275,14 @@ fn every_damaged_or_cut_file_is_named() {
             flipped[at] ^= 0x10;
             for damaged in [&flipped, &sound[..at]] {
                 single.files.replace(&name, damaged).unwrap();
-                let error = items(&single.files, "hot").expect_err(&name).to_string();
+                let found = items(&single.files, "hot");
+                // Only the live files have no snapshot after them.
+                assert_eq!(found.is_ok(), name.contains("history"), "{name} at {at}");
+                let damage = |item| if let Item::Damage(text) = item { Some(text) } else { None };
+                let error = match found {
+                    Ok(all) => all.into_iter().find_map(damage).expect(&name),
+                    Err(error) => error.to_string(),
+                };
                 assert!(error.starts_with(&format!("data/{name} ")), "{name} at {at}: {error}");
             }
         }
