@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::request::Row;
 use super::{Error, Reply, Request};
+use crate::store::SEMAPHORE_FLAGS;
 
-/// The KV flags that mark the keys of a mutex and of a semaphore.
+/// The KV flags that mark the key of a mutex.
 const MUTEX: u64 = 3_304_740_253_564_472_344;
-const SEMAPHORE: u64 = 16_210_313_421_097_356_768;
 
 /// The value of a semaphore's key.
 #[derive(Serialize, Deserialize)]
@@ -22,16 +21,6 @@ struct Holders {
     limit: i64,
     #[serde(default)]
     holders: BTreeMap<String, bool>,
-}
-
-/// Whether a KV entry is part of a semaphore. Programs that follow Consul's guide set no flags, so a key `.lock` that lists
-/// holders counts too.
-pub(crate) fn is_of_semaphore(key: &[u8], value: &[u8], flags: u64) -> bool {
-    let lists_holders = || {
-        serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(value)
-            .is_ok_and(|fields| fields.keys().any(|name| name.eq_ignore_ascii_case("Holders")))
-    };
-    flags == SEMAPHORE || key.ends_with(b".lock") && lists_holders()
 }
 
 /// A lock as one contender has read it.
@@ -80,7 +69,7 @@ impl Keys<'_> {
 
     /// Writes the contender key of a semaphore.
     pub(super) fn contend(&self) -> Request {
-        Request::write(&self.key(self.session), SEMAPHORE).with("acquire", self.session)
+        Request::write(&self.key(self.session), SEMAPHORE_FLAGS).with("acquire", self.session)
     }
 
     /// Releases a mutex.
@@ -99,7 +88,7 @@ impl Keys<'_> {
         let Some(row) = rows.iter().find(|row| row.key == key) else {
             return Ok((None, Holders { limit: self.limit, holders: BTreeMap::new() }));
         };
-        if row.flags != SEMAPHORE {
+        if row.flags != SEMAPHORE_FLAGS {
             return Err(Error::WrongFlags { key, kind: "semaphore", flags: row.flags });
         }
         let value = BASE64_STANDARD
@@ -120,7 +109,7 @@ impl Keys<'_> {
     fn replace<E>(&self, row: Option<&Row>, holders: &Holders) -> Result<Request, Error<E>> {
         let value = serde_json::to_vec(holders)
             .map_err(|error| Error::Holders { key: self.lock(), error })?;
-        let write = Request { body: value.into(), ..Request::write(&self.lock(), SEMAPHORE) };
+        let write = Request { body: value.into(), ..Request::write(&self.lock(), SEMAPHORE_FLAGS) };
         Ok(write.with("cas", row.map_or(0, |row| row.modify_index)))
     }
 

@@ -15,7 +15,6 @@ use std::collections::VecDeque;
 use uwasa_core::time::{Instant, SECOND};
 
 pub use error::{Error, Loss};
-pub(crate) use keys::is_of_semaphore;
 use keys::{Cleanup, Keys, State};
 pub use request::{Reply, Request};
 pub use session::Session;

@@ -75,6 +75,9 @@ pub use watchers::Watchers;
 #[doc(hidden)]
 pub use crate::compat::{Image, Pieces, Refusal};
 
+/// The KV flags with which Consul's clients mark the keys of a semaphore.
+pub(crate) const SEMAPHORE_FLAGS: u64 = 16_210_313_421_097_356_768;
+
 /// From this many untaken changes on, repeated topics are dropped.
 const CHANGES_DEDUP_MIN: usize = 65_536;
 

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use uwasa_core::collections::Order as _;
 
 use super::Rows;
-use crate::lock::is_of_semaphore;
+use crate::store::SEMAPHORE_FLAGS;
 
 /// The limits of a transaction: its operations, and the default of `limits.txn_max_req_len`.
 const OPERATIONS_MAX: usize = 128;
@@ -92,6 +93,16 @@ impl Step {
 /// Whether an operation is too large even for a transaction of its own.
 fn is_too_large(operation: &str) -> bool {
     operation.len() + "[]".len() > BODY_BYTES_MAX
+}
+
+/// Whether a KV entry is part of a semaphore. Programs that follow Consul's guide set no flags, so a key `.lock` that lists
+/// holders counts too.
+fn is_of_semaphore(key: &[u8], value: &[u8], flags: u64) -> bool {
+    let lists_holders = || {
+        serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(value)
+            .is_ok_and(|fields| fields.keys().any(|name| name.eq_ignore_ascii_case("Holders")))
+    };
+    flags == SEMAPHORE_FLAGS || key.ends_with(b".lock") && lists_holders()
 }
 
 impl Plan {
