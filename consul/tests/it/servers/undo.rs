@@ -81,7 +81,7 @@ fn every_server_names_who_deleted_a_tree_three_snapshots_ago_and_only_that_tree_
 }
 
 #[test]
-fn servers_of_the_previous_release_skip_the_times_and_have_the_same_state() {
+fn servers_of_the_previous_release_record_the_same_times_and_have_the_same_state() {
     let Some((mut cluster, _)) = old_cluster(PREVIOUS, |_| ()) else { return };
     cluster.agents[0].config["history"] = json!({"retention": "1h"});
     restart(&mut cluster, 0, &program());
@@ -92,9 +92,9 @@ fn servers_of_the_previous_release_skip_the_times_and_have_the_same_state() {
     let report = run(&cluster.agents[0], &["operator", "raft", "verify"]);
     assert_eq!(report.lines().filter(|it| it.ends_with(" ok")).count(), 3, "{report}");
     for server in &cluster.agents[..3] {
-        wait_for("only the new leader's write has a time", || {
+        wait_for("the writes of both leaders have a time", || {
             let dated = changes(server, "app/").into_iter().map(|it| it["Time"].is_string());
-            dated.eq([false, true]).then_some(())
+            dated.eq([true, true]).then_some(())
         });
     }
 }
