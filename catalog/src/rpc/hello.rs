@@ -83,6 +83,20 @@ pub struct Hello {
 }
 
 impl Hello {
+    /// Whether the sender's cluster has no data, and refuses requests until a backup of Consul is restored.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn awaits_restore(&self) -> bool {
+        self.awaits_restore
+    }
+
+    /// Whether the sender names this server of Consul as one whose data a new cluster must wait for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaits_data_of(&self, name: &str) -> bool {
+        self.consul_servers.get(name) == Some(&false)
+    }
+
     /// Whether the server with this greeting and applied index may follow the sender into its cluster under this id.
     pub(crate) fn is_open_to(&self, server: &Self, id: ServerId, index: u64) -> bool {
         let Some(cluster) = server.cluster.filter(|it| Some(*it) != self.cluster) else {

@@ -102,8 +102,10 @@ struct Shared {
     stranded: Notify,
     /// The advertised address.
     address: IpAddr,
-    /// See [`Agent::expects_restore`].
-    expects_restore: AtomicBool,
+    /// See [`Settings::awaits_restore`].
+    has_consul_log: bool,
+    /// Whether the agent's greeting says that its cluster awaits a restore.
+    awaits_restore: AtomicBool,
     tls: Tls,
     pool: Arc<RenderPool>,
 }
@@ -149,7 +151,7 @@ impl Driver {
     ) -> Result<(Self, mpsc::UnboundedReceiver<Effect>), StartError> {
         let (origin, revision) = (Clock::now(), local.revision());
         let has_acls = settings.acl.is_enabled;
-        let address = settings.address;
+        let (address, has_consul_log) = (settings.address, settings.awaits_restore);
         let saver = files.clone().map(save::start);
         let mut agent = Agent::open(settings, local, files, rng::bytes(), Instant::ZERO)?;
         let (server, view) = (agent.take_server(), Arc::clone(agent.view()));
@@ -163,7 +165,8 @@ impl Driver {
         let driver = Self(Arc::new(Shared {
             view: RwLock::new(Arc::clone(&view)),
             gate: has_acls.then(|| RwLock::new(Arc::clone(agent.gate()))),
-            expects_restore: agent.expects_restore().into(),
+            has_consul_log,
+            awaits_restore: agent.hello().awaits_restore().into(),
             meter: agent.meter().clone(),
             memo: Arc::clone(agent.memo()),
             state: Mutex::new(State {
@@ -209,7 +212,8 @@ impl Driver {
 
     /// Whether this server has taken the place of one of Consul's, and lacks its data. Then only the agent decides on a request.
     pub(crate) fn awaits_restore(&self, view: &View) -> bool {
-        self.0.expects_restore.load(Ordering::Acquire) && view.store.is_blank()
+        (self.0.has_consul_log || self.0.awaits_restore.load(Ordering::Acquire))
+            && view.store.is_blank()
     }
 
     /// The results that the agent's responses share.
@@ -302,8 +306,9 @@ impl Driver {
         let now = self.now();
         let result = call(&mut state, now);
         // Readers on other threads load the flag for every request, so it is written only when it changes.
-        if self.0.expects_restore.load(Ordering::Relaxed) != state.agent.expects_restore() {
-            self.0.expects_restore.store(state.agent.expects_restore(), Ordering::Release);
+        let awaits_restore = state.agent.hello().awaits_restore();
+        if self.0.awaits_restore.load(Ordering::Relaxed) != awaits_restore {
+            self.0.awaits_restore.store(awaits_restore, Ordering::Release);
         }
         if !Arc::ptr_eq(&state.view, state.agent.view()) {
             // Before any response leaves, so that a client reads its own write.

@@ -9,9 +9,9 @@ use uwasa_agent::agent::AgentError;
 use uwasa_agent::event::{Member, MemberStatus};
 use uwasa_agent::release;
 use uwasa_catalog::acl::{Authorizer, Resource, Secret};
-use uwasa_catalog::agent::ClusterError;
 use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
 use uwasa_catalog::agent::pools::is_consul_server;
+use uwasa_catalog::agent::{ClusterError, Input};
 use uwasa_catalog::api::{Operation, Operator, Request};
 use uwasa_catalog::http::{
     AgentRequest, Response, Wait, filter_members, filtered, listed, service_with_hash,
@@ -305,7 +305,10 @@ async fn force_leave(
     prune: bool,
     token: &Secret,
 ) -> Result<(), EndpointError> {
-    let was_awaited = prune && agent.driver.with(|it, now| it.release_consul_server(node, now));
+    let was_awaited = prune && agent.driver.with(|it, _| it.hello().awaits_data_of(node));
+    if prune {
+        agent.driver.handle(Input::Pruned(node.to_owned()));
+    }
     // Gossip may not list that server of Consul, or one of Uwasa's servers may have taken over its name and must stay.
     let is_named = |it: &Member| &*it.name == node && is_consul_server(&it.tags);
     if was_awaited && !agent.gossip.lan.members().await.iter().any(is_named) {

@@ -94,10 +94,10 @@ impl Connections<'_> {
         }
     }
 
-    /// See [`Agent::release_consul_server`](crate::agent::Agent::release_consul_server).
-    pub(in crate::agent) fn release_consul_server(&mut self, name: &str) -> bool {
+    /// Ends the wait for the data of the server of Consul with this name, and tells the servers.
+    pub(in crate::agent) fn release_consul_server(&mut self, name: &str) {
         if !self.shared.release_consul_server(name) {
-            return false;
+            return;
         }
         if self.shared.is_server() {
             self.review_hello();
@@ -108,7 +108,6 @@ impl Connections<'_> {
                 self.reconnect();
             }
         }
-        true
     }
 
     /// On a server: sends a new greeting if the published state, gossip or another greeting has outdated the last one.

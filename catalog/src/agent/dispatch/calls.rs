@@ -51,16 +51,6 @@ impl Agent {
         }
     }
 
-    /// Takes an operator's `force-leave -prune` of this name, which gossip need not list. Returns whether it is a server of Consul
-    /// whose data a new cluster would have waited for.
-    #[doc(hidden)]
-    pub fn release_consul_server(&mut self, name: &str, now: Instant) -> bool {
-        self.shared.now = now;
-        let was_awaited = self.connections().release_consul_server(name);
-        self.settle();
-        was_awaited
-    }
-
     /// A new claim for the cluster of this server. The driver fires its events, and the server stores nothing.
     ///
     /// # Errors

@@ -97,13 +97,6 @@ impl Agent {
         self.shared.discovery.chooser.memory.own?.id()
     }
 
-    /// Whether this server replaces Consul's servers, and so refuses requests for data while it has none.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn expects_restore(&self) -> bool {
-        self.shared.expects_restore()
-    }
-
     /// Whether this client calls Consul's servers.
     #[doc(hidden)]
     #[must_use]

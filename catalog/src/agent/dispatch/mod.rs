@@ -133,6 +133,7 @@ impl Agent {
             Input::Members(members) => self.on_members(members),
             Input::SignerLacksLeader => self.shared.consul.unusable_since = None,
             Input::Reaped(name) => self.on_reaped(name),
+            Input::Pruned(name) => self.connections().release_consul_server(&name),
             Input::Coordinate(coordinate) => self.local_sync().on_coordinate(coordinate),
             Input::WanMembers(members) => self.connections().on_wan_members(members),
             Input::Connected { link, peer, .. } if self.shared.wan.has_link(link) => {

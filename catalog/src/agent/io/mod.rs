@@ -139,6 +139,9 @@ pub enum Input {
     Members(Vec<Arc<Member>>),
     /// Gossip has forgotten the member of this name.
     Reaped(String),
+    /// An operator has run `force-leave -prune` on this agent with this name, which gossip need not list.
+    #[doc(hidden)]
+    Pruned(String),
     /// The answer to [`Output::ReadCoordinate`].
     Coordinate(Coordinate),
     /// A dial has succeeded, and both ends have greeted.

@@ -48,8 +48,8 @@ fn meet_consul(net: &mut Net) {
 }
 
 fn prune(net: &mut Net, n: u8, name: &str) -> bool {
-    let now = net.now;
-    let was_awaited = net.agent(n).release_consul_server(name, now);
+    let was_awaited = net.agent(n).hello().awaits_data_of(name);
+    net.input(n, Input::Pruned(name.into()));
     net.pass(3);
     was_awaited
 }
@@ -129,6 +129,6 @@ fn a_server_learns_the_names_from_its_own_cluster_and_passes_them_on() {
         let greets = std::iter::from_fn(|| server.next_output()).any(|it| {
             matches!(it, Output::Send(_, Message::Hello(it)) if it.consul_servers == consul_servers)
         });
-        assert_eq!((greets, server.expects_restore()), (is_told, is_told));
+        assert_eq!((greets, server.hello().awaits_restore()), (is_told, is_told));
     }
 }
