@@ -63,6 +63,9 @@ pub struct Hello {
     /// The sender waits after a move, and an operator has declared that its original is gone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_confirmed: bool,
+    /// The sender's files are damaged. It greets as an empty server, but may recover its data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_damaged: bool,
     /// The changes of the sender's cluster id, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) successions: Vec<Succession>,

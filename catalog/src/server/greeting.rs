@@ -104,6 +104,7 @@ impl Server {
             halted_at: self.halted_at(),
             successions: self.successions.clone(),
             is_empty: self.is_empty(),
+            is_damaged: self.damaged().is_some(),
             ..Hello::default()
         };
         (self.roster.cluster, self.hello) = (self.cluster, hello.clone());

@@ -96,8 +96,10 @@ impl Server {
     fn recovery_obstacle(&self) -> Option<Obstacle> {
         let (servers, ungreeted) = (&self.view.status.servers, self.roster.ungreeted());
         let runs = |id: &_| self.roster.peers().any(|it| it.stored_id.unwrap_or(it.id) == *id);
-        // A damaged log may have lost changes of the voters, so any server with data may belong to a quorum.
-        let survivor = self.roster.peers().find(|it| it.cluster.is_some() && !it.is_empty);
+        // A damaged log may have lost changes of the voters, so any server with data may belong to a quorum. Another damaged
+        // server may be about to recover too.
+        let mut others = self.roster.peers().filter(|it| it.id != self.id);
+        let survivor = others.find(|it| it.is_damaged || it.cluster.is_some() && !it.is_empty);
         if let Some(survivor) = survivor.filter(|_| self.damaged().is_some()) {
             Some(Obstacle::Survivor(survivor.name.clone()))
         } else if servers.voters().filter(runs).count() > servers.voters().count() / 2 {

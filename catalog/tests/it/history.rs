@@ -350,8 +350,14 @@ fn disk_with_former_history() -> MemoryFiles {
     former.write_hot_key(15);
     let mut former = former.restart_at(100);
     former.write_hot_key(45);
-    for name in former.files.list("server").unwrap().iter().filter(|it| !it.contains('/')) {
-        former.files.remove(&format!("server/{name}")).unwrap();
+    for name in former
+        .files
+        .list("server")
+        .expect("the file system is in memory")
+        .iter()
+        .filter(|it| !it.contains('/'))
+    {
+        former.files.remove(&format!("server/{name}")).expect("the file system is in memory");
     }
     former.files
 }

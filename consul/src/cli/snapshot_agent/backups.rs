@@ -68,8 +68,9 @@ impl Backups<'_> {
     /// Makes all copies that are still missing. One that fails does not prevent the others.
     pub(super) async fn copy(&self, id: u64) -> Result<(), SnapshotAgentError> {
         let mut results = Vec::new();
-        for target in self.further_directories.iter().cloned() {
-            let (source, retain) = (self.directory.clone(), self.settings.retain);
+        for target in &self.further_directories {
+            let (source, target) = (self.directory.clone(), target.clone());
+            let retain = self.settings.retain;
             results.push(blocking(move || target.store_copy(&source, id, retain)).await);
         }
         // The command comes last, because it may move the file away.

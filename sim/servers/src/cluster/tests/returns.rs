@@ -254,6 +254,18 @@ fn a_damaged_server_recovers_once_no_other_server_with_data_runs() {
 }
 
 #[test]
+fn damaged_servers_that_recover_together_wait_for_each_other() {
+    let mut world = cluster_with_writes();
+    (0..3).for_each(|it| world.lose(it));
+    (0..2).for_each(|it| recover_damaged(&mut world, it, false));
+    world.pass(20 * SECOND);
+    for server in 0..2 {
+        let error = ask(&mut world, server, "GET", "/v1/status/ready", "").1;
+        assert!(error.contains(&format!("n{} runs with data", 1 - server)), "{error}");
+    }
+}
+
+#[test]
 fn no_marker_stays_on_a_working_server() {
     let (mut world, _) = cluster(1);
     for name in [RECOVER, MOVED] {
