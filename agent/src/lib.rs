@@ -29,7 +29,7 @@ pub mod log;
 pub mod manual;
 pub mod mdns;
 pub mod metrics;
-mod misread;
+pub mod misread;
 #[doc(hidden)]
 pub mod release;
 pub mod rpc;

@@ -58,20 +58,19 @@ pub(crate) fn check(command: &Command, takes: Arguments, words: &[String]) -> Re
     if !split.has_double_dash {
         let mut before_dashes = arguments.iter().take_while(|word| *word != "--");
         if let Some((word, flag)) = before_dashes.find_map(|it| Some((it, flag_in(command, it)?))) {
-            let has_hyphens = word.trim_start_matches('-').starts_with(&flag);
+            let has_hyphens = !word.trim_start_matches('-').starts_with(is_dash);
             return Err(if has_hyphens { Misread::Late(flag) } else { Misread::Dash(flag) });
         }
         if let (Some(&(switch, Value::Omitted)), [next, rest @ ..]) =
             (split.flags.last(), arguments)
         {
-            match (takes, next.to_ascii_lowercase().as_str()) {
+            // `force-leave -prune 1` may name a member, but `event -coalesce 0 deploy` names no event.
+            let is_name = takes == Arguments::Taken && rest.is_empty();
+            match (takes, boolean(next).filter(|_| !is_name || next == "true" || next == "false")) {
                 // The switch is on, as the word says, and the word has no other meaning.
-                (Arguments::None, "true" | "t" | "1" | "yes" | "on") => arguments = rest,
-                (Arguments::None, "false" | "f" | "0" | "no" | "off")
-                | (Arguments::Taken, "true" | "false") => {
-                    return Err(Misread::DetachedSwitch(switch.to_owned()));
-                }
-                _ => {}
+                (Arguments::None, Some(true)) => arguments = rest,
+                (_, Some(_)) => return Err(Misread::DetachedSwitch(switch.to_owned())),
+                (_, None) => {}
             }
         }
     }
@@ -86,11 +85,23 @@ pub(crate) fn check(command: &Command, takes: Arguments, words: &[String]) -> Re
     }
 }
 
-/// The name of the command's flag that `word` spells, with any kind of dashes.
+/// What a word says if it is meant as the value of a switch.
+#[must_use]
+pub fn boolean(word: &str) -> Option<bool> {
+    match word.to_ascii_lowercase().as_str() {
+        "true" | "t" | "1" | "yes" | "on" => Some(true),
+        "false" | "f" | "0" | "no" | "off" => Some(false),
+        _ => None,
+    }
+}
+
+/// The name of the command's flag that `word` spells, with any kind of dashes. `-Node` and `-nodes` count as `-node`.
 fn flag_in(command: &Command, word: &str) -> Option<String> {
     let flag = word.split_once('=').map_or(word, |(flag, _)| flag);
     let name = flag.strip_prefix(is_dash)?.trim_start_matches(is_dash);
-    command.get_arguments().any(|arg| arg.get_long() == Some(name)).then(|| name.to_owned())
+    let name = name.to_ascii_lowercase();
+    let mut known = command.get_arguments().filter_map(clap::Arg::get_long);
+    known.find(|it| *it == name || name.strip_suffix('s') == Some(it)).map(str::to_owned)
 }
 
 #[cfg(test)]
@@ -109,6 +120,8 @@ mod tests {
         for takes in [Arguments::Taken, Arguments::None] {
             for (line, error) in [
                 ("restart -node=n2", Misread::Late(node())),
+                ("restart -nodes=n2", Misread::Late(node())),
+                ("-quiet 0 restart", Misread::DetachedSwitch(quiet())),
                 ("restart --node n2", Misread::Late(node())),
                 ("restart -node=噂 --", Misread::Late(node())),
                 ("-quiet true -node=n2", Misread::Late(node())),
@@ -141,6 +154,7 @@ mod tests {
             "-- restart -node=n2",
             "restart -- -node=n2",
             "deploy --force",
+            "deploy --mode=fast",
             "cool -5",
             "node",
             "-quiet 1",

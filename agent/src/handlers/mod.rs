@@ -49,7 +49,7 @@ use crate::handlers::lane::{Job, Lane, Lanes};
 use crate::handlers::process::Output;
 use crate::handlers::repeat::{Repeats, RequestFile, Series};
 use crate::handlers::reply::Reply;
-use crate::handlers::script::Script;
+pub use crate::handlers::script::Script;
 use crate::task;
 
 /// Scripts of one agent that run at once.
@@ -76,10 +76,10 @@ impl Handler {
     pub(crate) fn parse(spec: &str) -> Result<Vec<Self>, String> {
         let (filters, script) = spec.split_once('=').unwrap_or(("*", spec));
         let filters = Filter::parse_list(filters).map_err(|kind| {
-            // `TOKEN=secret x.sh` lacks its list of events, so the script begins with the value of a setting.
-            let is_setting = kind.contains(|c: char| c.is_ascii_uppercase() || c == '_');
-            let shown = Script::new(if is_setting { spec } else { script });
-            format!("Event '{kind}' invoking '{shown}'")
+            // `TOKEN=secret x.sh` and `x.sh --token=secret` lack their list of events, so the `=` belongs to the script.
+            let is_one_script = [kind.trim(), script].iter().any(|it| it.contains(' '));
+            let shown = Script::new(if is_one_script { spec } else { script });
+            format!("Event '{}' invoking '{shown}'", Script::new(&kind))
         })?;
         let script = Script::new(script);
         Ok(filters.into_iter().map(|filter| Self { filter, script: script.clone() }).collect())

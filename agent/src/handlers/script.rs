@@ -1,19 +1,25 @@
 //! A handler's command line, and the form in which logs, metrics and `info` show it.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 /// What is shown in place of a value that may be a secret.
 const HIDDEN: &str = "<hidden>";
 
 /// A command line for the shell.
 ///
-/// It is displayed without its secrets: `WEBHOOK_URL=https://chat/T0 hook.sh` becomes `WEBHOOK_URL=<hidden> hook.sh`. Whatever
-/// follows `=` or `://` in a word is hidden. A command line without such words is displayed unchanged, as by Serf.
+/// It is displayed without its secrets: `WEBHOOK_URL=https://chat/T0 hook.sh` becomes `WEBHOOK_URL=<hidden> hook.sh`. These are hidden:
+///
+/// - whatever follows `=` or `://` in a word;
+/// - the word after an option, as in `-u me:password`, unless it is another option or an absolute path.
+///
+/// A command line without such words is displayed unchanged, as by Serf.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) struct Script(Box<str>);
+pub struct Script(Box<str>);
 
 impl Script {
-    pub(crate) fn new(text: &str) -> Self {
+    /// Takes the command line as the shell gets it.
+    #[must_use]
+    pub fn new(text: &str) -> Self {
         Self(text.into())
     }
 
@@ -25,21 +31,18 @@ impl Script {
 
 impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut quoting, mut shown_until) = (Quoting::default(), None);
-        for (at, c) in self.0.char_indices() {
-            if quoting.ends_word(c) {
-                shown_until = None;
-            }
-            match shown_until {
-                Some(end) if at == end => f.write_str(HIDDEN)?,
-                Some(_) => {}
-                None => {
-                    f.write_char(c)?;
-                    let end = at + c.len_utf8();
-                    if c == '=' || self.0[..end].ends_with("://") {
-                        shown_until = Some(end);
-                    }
-                }
+        let (mut quoting, mut follows_option) = (Quoting::default(), false);
+        for (at, word) in self.0.split(|c| quoting.ends_word(c)).enumerate() {
+            let after = |mark: &str| word.find(mark).map(|at| at + mark.len());
+            let is_value = follows_option && !word.starts_with(['-', '/']);
+            let shown =
+                if is_value { Some(0) } else { after("=").into_iter().chain(after("://")).min() };
+            let (shown, secret) = word.split_at(shown.unwrap_or(word.len()));
+            let separator = if at == 0 { "" } else { " " };
+            write!(f, "{separator}{shown}{}", if secret.is_empty() { "" } else { HIDDEN })?;
+            if !word.is_empty() {
+                let name = word.strip_prefix('-').unwrap_or_default().trim_start_matches('-');
+                follows_option = name.starts_with(char::is_alphabetic) && !name.contains('=');
             }
         }
         Ok(())
@@ -95,8 +98,9 @@ mod tests {
             ("A=${B:-a hush} x", "A=<hidden> x"),
             ("export A=hush; env B=hush x", "export A=<hidden> env B=<hidden> x"),
             ("x --token=hush -v", "x --token=<hidden> -v"),
-            ("curl -d @- https://me:hush@chat/hush", "curl -d @- https://<hidden>"),
-            ("sh -c 'A=hush x' y", "sh -c 'A=<hidden> y"),
+            ("curl -d @- https://me:hush@chat/hush", "curl -d <hidden> https://<hidden>"),
+            ("curl -s -H 'Authorization: hush' -u  me:hush", "curl -s -H <hidden> -u  <hidden>"),
+            ("sh -c 'A=hush x' y", "sh -c <hidden> y"),
             ("A='unclosed hush", "A=<hidden>"),
             ("噂=噂噂 x", "噂=<hidden> x"),
         ] {
@@ -106,7 +110,15 @@ mod tests {
 
     #[test]
     fn other_command_lines_are_shown_as_serf_shows_them() {
-        for text in ["/etc/serf/x.sh", "echo hi", "A= x", "[ \"$A\" = b ] && x 'a  b'", ""] {
+        for text in [
+            "/etc/serf/x.sh",
+            "echo hi",
+            "sh -e /x.sh",
+            "kill -9 $$",
+            "A= x",
+            "[ \"$A\" = b ] && x 'a  b'",
+            "",
+        ] {
             assert_eq!(Script::new(text).to_string(), text);
         }
     }

@@ -227,6 +227,11 @@ fn specifications_are_read_as_serf_does() {
     let error = |text: &str| Err::<Vec<String>, _>(text.to_owned());
     assert_eq!(parsed("member-foo=x.sh"), error("Event 'member-foo' invoking 'x.sh'"));
     assert_eq!(parsed("user, user=x.sh"), error("Event ' user' invoking 'x.sh'"));
+    let url = "curl https://<hidden>";
+    assert_eq!(
+        parsed("curl https://a/hush?b=c"),
+        error(&format!("Event '{url}' invoking '{url}'"))
+    );
     assert_eq!(parsed("FOO=1 cmd"), error("Event 'FOO' invoking 'FOO=<hidden> cmd'"));
 }
 

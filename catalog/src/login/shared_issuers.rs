@@ -6,15 +6,25 @@
 use crate::jwt::{Config, KeySource};
 
 /// Their values of `iss`, without the scheme. A longer path names one customer, as that of an enterprise on GitHub does.
-const SHARED: [&str; 8] = [
+const SHARED: [&str; 18] = [
     "accounts.google.com",
     "agent.buildkite.com",
     "api.pulumi.com/oidc",
     "app.eu.terraform.io",
     "app.terraform.io",
     "gitlab.com",
+    "identity.depot.dev",
+    "login.app.env0.com",
+    "oidc.codefresh.io",
+    "oidc.modal.com",
     "oidc.vercel.com",
+    "proidc.upbound.io",
+    "sandboxes.cloud",
+    "scalr.io",
+    "studio.datachain.ai/api",
     "token.actions.githubusercontent.com",
+    "tokens.cloud.shisho.dev",
+    "vstoken.actions.githubusercontent.com",
 ];
 
 /// A URL without its scheme and its last slash, in lower case.

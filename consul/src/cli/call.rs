@@ -3,6 +3,7 @@
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use uwasa_agent::go::flags;
+use uwasa_agent::misread;
 use uwasa_core::collections::Order as _;
 
 use super::api::Api;
@@ -68,6 +69,10 @@ impl Call {
                     command: command.name,
                 }
                 .into());
+            }
+            // `-no-merge false` turns the switch on, which is the opposite of what it says.
+            if misread::boolean(first) == Some(false) {
+                return Err(ArgumentError::DetachedValue(first.clone()).into());
             }
             if !JUDGE_ARGUMENTS.iter().any(|name| command.name.starts_with(name)) {
                 warn(&format!(

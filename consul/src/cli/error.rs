@@ -124,6 +124,8 @@ pub(super) enum ArgumentError {
          and a boolean flag takes its value as -flag=false"
     )]
     FlagAfterArgument { flag: String, argument: String, command: &'static str },
+    #[error("The argument {0:?} would be ignored: a boolean flag takes its value as -flag=false")]
+    DetachedValue(String),
     #[error("invalid value {value:?} for flag -{flag}: write it as key=value")]
     NotAPair { flag: &'static str, value: String },
     #[error("-{flag} must not be negative, but is {}", uwasa_core::duration::format(*nanos))]

@@ -85,7 +85,8 @@ async fn run(args: &[String], change: Change) {
     let output = String::from_utf8_lossy(&output.tail);
     match failure {
         Some(error) => {
-            tracing::error!(target: "agent", "watch: the handler failed: {error}: {output:?} (from {args:?})");
+            let program = process::shown(args);
+            tracing::error!(target: "agent", "watch: the handler failed: {error}: {output:?} (from {program:?})");
         }
         None => tracing::debug!(target: "agent", "watch: the handler said {output:?}"),
     }

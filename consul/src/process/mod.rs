@@ -15,6 +15,7 @@ use bytes::Bytes;
 use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 use uwasa_agent::go::errors::os_text;
+use uwasa_agent::handlers::Script;
 use uwasa_agent::handlers::process::{self, Program, Running};
 pub(crate) use uwasa_agent::handlers::process::{Output, StartError};
 use uwasa_platform_runtime::process::{Group, Scope, Stopping, Terminal, Watchdog};
@@ -45,6 +46,14 @@ pub(crate) struct Spec<'a> {
     pub(crate) capture: bool,
     /// Whether it is stopped if the [`Job`] is dropped unfinished or this process ends, even by SIGKILL.
     pub(crate) supervised: bool,
+}
+
+/// A program as logs name it. Its arguments may be secrets.
+pub(crate) fn shown(args: &[String]) -> String {
+    match args {
+        [_shell, option, line] if option == "-c" => Script::new(line).to_string(),
+        _ => args.first().cloned().unwrap_or_default(),
+    }
 }
 
 /// A running job. Call [`Job::finish`] once it has ended.
@@ -94,7 +103,7 @@ impl Job {
         if let Some(watchdog) = &mut watchdog {
             watchdog.guard(group.clone());
         }
-        Ok(Self { leader, group, watchdog, name: spec.args.join(" ") })
+        Ok(Self { leader, group, watchdog, name: shown(spec.args) })
     }
 
     /// Waits until the job writes or ends. Appends what it wrote to `output`; gives the status at its end. Safe to cancel.

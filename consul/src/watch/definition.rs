@@ -1,6 +1,7 @@
 //! Parses the watch definitions of the configuration.
 
 use serde_json::Value;
+use uwasa_agent::handlers::Script;
 use uwasa_catalog::acl::{HIDDEN, Secret};
 
 use super::handler::Handler;
@@ -47,8 +48,16 @@ pub(crate) fn read(all: &[Value]) -> Result<Vec<WatchDefinition>, WatchError> {
 /// A definition as errors show it.
 fn without_secrets(definition: &Value) -> Value {
     let mut shown = definition.clone();
-    for pointer in ["/token", "/http_handler_config/header", "/http_handler_config/0/header"] {
-        shown.pointer_mut(pointer).into_iter().for_each(|secret| *secret = HIDDEN.into());
+    let http = ["/http_handler_config", "/http_handler_config/0"];
+    let http = http.iter().flat_map(|block| ["header", "path"].map(|key| format!("{block}/{key}")));
+    for pointer in http.chain(["/token".to_owned()]) {
+        shown.pointer_mut(&pointer).into_iter().for_each(|secret| *secret = HIDDEN.into());
+    }
+    if let Some(Value::String(line)) = shown.get_mut("handler") {
+        *line = Script::new(line).to_string();
+    }
+    if let Some(Value::Array(args)) = shown.get_mut("args") {
+        args.iter_mut().skip(1).for_each(|secret| *secret = HIDDEN.into());
     }
     shown
 }
@@ -58,6 +67,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_invalid_watch_is_shown_without_its_handler_s_secrets() {
+        for watch in [
+            json!({"type": "typo", "handler_type": "http", "http_handler_config": {"path": "https://chat/hush"}}),
+            json!({"type": "typo", "handler": "TOKEN=hush notify"}),
+            json!({"type": "typo", "args": ["notify", "hush"]}),
+        ] {
+            let error = read(&[watch]).expect_err("no such type").to_string();
+            assert!(error.contains("typo") && !error.contains("hush"), "{error}");
+        }
+    }
 
     #[test]
     fn a_watch_needs_something_to_run() {

@@ -165,12 +165,12 @@ impl Plan {
         self.0.iter().filter(|step| step.action == action).count()
     }
 
-    /// A number that stands for these writes in the cluster whose servers have these addresses. It covers each operation: the
+    /// A number that stands for these writes in the cluster that the texts of `target` identify. It covers each operation: the
     /// verb, the key, the value, the flags and the key's present modify index. Skipped keys do not count, because locks come and go.
     #[must_use]
-    pub fn digest(&self, servers: &BTreeSet<String>) -> u64 {
+    pub fn digest(&self, target: &BTreeSet<String>) -> u64 {
         // All parts are JSON, so no two lists of them have the same text.
-        let mut hash = Sha256::new_with_prefix(json!(servers).to_string());
+        let mut hash = Sha256::new_with_prefix(json!(target).to_string());
         self.0.iter().filter_map(Step::operation).for_each(|it| hash.update(it));
         let first = hash.finalize().first_chunk().copied().unwrap_or_default();
         u64::from_be_bytes(first) >> (u64::BITS - DIGEST_BITS)

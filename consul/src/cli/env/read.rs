@@ -32,7 +32,11 @@ pub(super) async fn read(
     let (at, is_filtered) = (response.index.unwrap_or(0), response.is_filtered);
     let mut keys = decode(&target, response)?;
     let Some(known) = known else {
-        if keys.is_empty() && (is_filtered || api.token().is_empty()) {
+        // A key that ends in a slash is a folder, and gives no variable.
+        if is_filtered && keys.iter().all(|(key, _)| key.ends_with('/')) {
+            return Err(ApiError::Hidden(prefix.to_owned()));
+        }
+        if keys.is_empty() && api.token().is_empty() {
             read_key(api, prefix, is_filtered).await?;
         }
         return Ok((keys, at));

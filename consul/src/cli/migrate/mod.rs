@@ -212,6 +212,7 @@ impl Report {
             let names = inventory.names(what).join("\n");
             section.push(format!("a restore leaves out {what} ({count})\n{names}"));
         }
+        self.works.push("with a warning: after the move, save backups with Uwasa's consul program: HashiCorp's refuses Uwasa's archives".to_owned());
         // A token that cannot read the service gets an empty list, and the warning is not worth failing the check for.
         let daemons = call.api.get::<Vec<Value>>("/v1/catalog/service/consul-snapshot", &[]);
         if daemons.is_ok_and(|it| !it.is_empty()) {

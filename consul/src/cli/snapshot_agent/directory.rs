@@ -77,6 +77,14 @@ impl Directory {
         prepare().map_err(|error| SnapshotAgentError::Directory { path: path.to_owned(), error })
     }
 
+    /// For a further directory, which must not prevent the other backups. Its own copies fail for as long as it is unusable.
+    pub(super) fn open_or_warn(path: &Path) -> Self {
+        Self::open(path).unwrap_or_else(|error| {
+            warn!(target: "agent", "{error}");
+            Self(path.to_owned())
+        })
+    }
+
     pub(super) fn path(&self, id: u64) -> PathBuf {
         self.0.join(file_name(id))
     }

@@ -17,6 +17,8 @@ pub(in crate::cli) enum SnapshotAgentError {
     Config(#[from] ConfigError),
     #[error("No configuration file in {0} has a snapshot_agent block: add one, or use only flags")]
     NoBlock(String),
+    #[error("backup_destinations names no directory: give it a local_storage with a path")]
+    NoDestination,
     #[error("{setting} cannot be {value}: {remedy}")]
     Value { setting: String, value: String, remedy: &'static str },
     #[error("-{flag} {reason}")]

@@ -41,11 +41,8 @@ pub(super) fn run(call: &Call) -> CommandResult {
     let _logging = tracing::dispatcher::set_default(&dispatch);
 
     let directory = Directory::open(&settings.directory)?;
-    let further_directories = settings
-        .further_directories
-        .iter()
-        .map(|it| Directory::open(it))
-        .collect::<Result<_, _>>()?;
+    let further_directories =
+        settings.further_directories.iter().map(|it| Directory::open_or_warn(it)).collect();
     let backups = Backups { api: &source, settings: &settings, directory, further_directories };
     if settings.interval == 0 {
         let unused = ["lock-key", "max-failures", "service", "deregister-after"];

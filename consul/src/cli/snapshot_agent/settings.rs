@@ -88,6 +88,8 @@ pub(super) struct Given {
     numbers: BTreeMap<&'static str, i64>,
     /// The directories under `backup_destinations`, of all files.
     destinations: Vec<String>,
+    /// A file has that block, so the working directory is not meant.
+    has_destinations: bool,
 }
 
 impl Given {
@@ -128,6 +130,7 @@ impl Given {
         unsupported::refuse_cloud_storage(fields);
         fields.inner("backup_destinations", |fields| {
             unsupported::refuse_cloud_storage(fields);
+            self.has_destinations = true;
             self.destinations.extend(destinations::directories(fields));
         });
     }
@@ -187,6 +190,8 @@ impl Given {
         let is_interval = |it: &u64| *it == 0 || *it >= SECOND;
         let listed = self.destinations.iter().map(String::as_str);
         let mut directories = self.text("local-path").into_iter().chain(listed).map(PathBuf::from);
+        let default = (!self.has_destinations).then(|| ".".into());
+        let directory = directories.next().or(default).ok_or(SnapshotAgentError::NoDestination)?;
         Ok(Settings {
             interval: self.number(
                 "interval",
@@ -195,7 +200,7 @@ impl Given {
                 "use 1s or more, or 0 to save once",
             )?,
             retain: self.number("retain", 30, |_| true, "use 1 or more, or 0 to keep all")?,
-            directory: directories.next().unwrap_or_else(|| ".".into()),
+            directory,
             further_directories: directories.collect(),
             copy_command: self.text("copy-command").map(str::to_owned),
             lock_key,

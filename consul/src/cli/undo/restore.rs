@@ -30,9 +30,7 @@ pub(in crate::cli) fn restore(call: &Call) -> CommandResult {
     let present = list(call, prefix)?;
     let plan =
         Plan::new(&source.rows, &present, call.is("missing"), |key| key_problem(key).is_none());
-    // The servers identify the target for every token, whichever agent is asked and however the datacenter is named.
-    let servers: BTreeSet<String> = call.api.get("/v1/status/peers", &[]).context(QUERYING)?;
-    let digest = plan.digest(&servers);
+    let digest = plan.digest(&target(call)?);
     let Some(previewed) = call.number("apply") else {
         preview(&plan, source.fixed_point, digest);
         warn_of_wide_prefix(&plan, prefix);
@@ -47,6 +45,15 @@ pub(in crate::cli) fn restore(call: &Call) -> CommandResult {
     let name = if prefix.is_empty() { "all keys".to_owned() } else { printable(prefix.as_bytes()) };
     say(&format!("Restored {name}: {created} created, {changed} changed, {deleted} deleted."));
     Ok(0)
+}
+
+/// The addresses of the servers and the name of their datacenter. They are the same for every token, whichever agent is asked.
+fn target(call: &Call) -> Result<BTreeSet<String>, CliError> {
+    let mut target: BTreeSet<String> = call.api.get("/v1/status/peers", &[]).context(QUERYING)?;
+    // The agent's own datacenter comes first.
+    let all: Vec<String> = call.api.get("/v1/catalog/datacenters", &[]).context(QUERYING)?;
+    target.extend(call.api.datacenter().or(all.first().map(String::as_str)).map(str::to_lowercase));
+    Ok(target)
 }
 
 /// Refuses an anonymous caller, who is not told that ACLs have filtered a listing. That preview would show hidden keys as

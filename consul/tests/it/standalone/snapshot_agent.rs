@@ -138,6 +138,8 @@ fn forty_restarts_add_no_backup_and_repeat_only_a_failed_copy() {
         run_until("already has snapshot");
     }
     let daemon = start(&agent, "", &[ENDLESS, "-local-path=a", copy]);
+    // The catalog may still have the check of the daemon before, and this one does not handle signals at once.
+    daemon.wait_for_stdout("already has snapshot");
     wait_for("the check passes", || checks(&agent, SAVING, "passing") == 1);
     stop(&daemon);
     assert_eq!(attempts(), before);
@@ -295,6 +297,21 @@ fn every_directory_of_backup_destinations_gets_the_backups_unless_a_flag_names_o
     for directory in ["a", "b", "c"] {
         assert_eq!(files(&agent, directory), saved, "{directory}");
     }
+}
+
+#[test]
+fn backup_destinations_never_fall_back_to_the_working_directory_or_stop_at_an_unusable_one() {
+    let agent = dev(&json!({}));
+    let run = |paths: &[&str]| {
+        let paths: Vec<_> = paths.iter().map(|path| json!({"path": path})).collect();
+        let block = json!({"backup_destinations": {"local_storage": paths}});
+        write(&agent, "backups.json", &json!({"snapshot_agent": block}).to_string());
+        once(&agent, &["-config-file=backups.json"])
+    };
+    let (status, text) = run(&[""]);
+    assert!(status == Some(1) && text.contains("names no directory"), "{text}");
+    assert_eq!(run(&["a", "backups.json/b"]).0, Some(1));
+    assert_eq!(files(&agent, "a").len(), 1);
 }
 
 #[test]

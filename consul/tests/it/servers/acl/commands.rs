@@ -62,6 +62,14 @@ fn a_token_update_keeps_the_kinds_of_link_that_no_flag_names() {
         "Policies": [{"Name": "a"}], "Roles": [{"Name": "r"}], "ServiceIdentities": [{"ServiceName": "web"}],
         "NodeIdentities": [{"NodeName": "n", "Datacenter": "dc1"}], "TemplatedPolicies": [{"TemplateName": "builtin/dns"}],
     })).accessor;
+    let words = ["acl", "token", "update", &format!("-id={id}"), "-no-merge", "false"];
+    let refused = Command::new(program())
+        .args(words)
+        .env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.ip))
+        .output()
+        .unwrap();
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(error.contains("takes its value as -flag=false"), "{error}");
     for (flags, expected) in [
         ("-description=new", [1, 1, 1, 1, 1]),
         ("-policy-name=b|-merge-policies", [2, 1, 1, 1, 1]),

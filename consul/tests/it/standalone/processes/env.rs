@@ -110,6 +110,14 @@ fn keys_that_acls_hide_do_not_count_as_deleted() {
         allow("other/");
         let once = Client::start(&agent, &["env", &token, "-prefix=app", "-once", "echo", "ran"]);
         assert_eq!((once.end(), once.process.stdout()), (Some(1), String::new()), "{token}");
+        if token != "-token=" {
+            // Only a folder is readable.
+            agent.write("/v1/kv/app/folder/", "");
+            allow("app/folder/");
+            let once =
+                Client::start(&agent, &["env", &token, "-prefix=app", "-once", "echo", "ran"]);
+            assert_eq!((once.end(), once.process.stdout()), (Some(1), String::new()));
+        }
         allow("app/");
         appears(&client.dir, "starts", "blue");
         assert_eq!(client.read("starts"), "start red\nstart blue\n");
