@@ -2,22 +2,23 @@
 
 use std::path::Path;
 
-use uwasa_sim::check::Standing;
-use uwasa_sim::scenario::{Scenario, parse};
-use uwasa_sim::swarm::trial::run;
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
+
+use crate::harness::trial;
 
 const REBUILT: &str = include_str!("../../../scenarios/primary-rebuilt.toml");
 const SINGLE: &str = "title = 't'\nduration = '30s'\nnodes = 2\nservers = 1\n\
     work = [{ at = '0s', tokens = 'a', token_ttl = '2s', timeout = '10s' }]\nfault = [{ at = '15s', partition = 'host2' }]";
 
-fn parsed(text: &str, sets: &[&str]) -> Result<Scenario, String> {
+fn parsed(text: &str, sets: &[&str]) -> Result<Spec, String> {
     let sets: Vec<String> = sets.iter().map(ToString::to_string).collect();
-    parse(text, Path::new("t.toml"), &sets).map_err(|errors| errors.to_string())
+    Spec::parse(text, Path::new("t.toml"), &sets).map_err(|errors| errors.to_string())
 }
 
 fn assert_passes(text: &str, set: &str, invariant: &str) {
-    let trial = run(&parsed(text, &[set]).expect("a valid scenario"), 1);
+    let trial = trial(&parsed(text, &[set]).expect("a valid scenario"), 1);
     assert_eq!(trial.failures, [], "{set}");
     let all = trial.result.expect("no panic").invariants;
     assert!(all.iter().any(|it| (it.name, it.standing) == (invariant, Standing::Pass)), "{set}");
@@ -43,7 +44,7 @@ fn a_secondary_follows_a_rebuilt_primary_unless_it_trusts_indexes() {
     let planted =
         parsed(REBUILT, &["servers={ count = 3, mutant = 'primary_rebuilt_acls' }"]).unwrap();
     campaign::pinned("primary_rebuilt_acls", 1, 1..=5, |seed| {
-        run(&planted, seed).failure("acl_replication").cloned()
+        trial(&planted, seed).failure("acl_replication").cloned()
     });
 }
 

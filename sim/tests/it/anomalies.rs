@@ -1,18 +1,19 @@
 //! What faults of processes and of identities do to nodes, and that they do the same each time.
 
 use uwasa_core::trace::MemberState;
-use uwasa_sim::scenario::Scenario;
-use uwasa_sim::world::{World, run};
+use uwasa_sim_engine::run::Simulation;
+use uwasa_sim_scenario::Spec;
 
+use crate::harness::{run, start};
 use crate::worlds::{held, read};
 
 const S: u64 = 1_000_000_000;
 
 /// Datagrams sent and probes started by node 0 between two moments.
-fn between(scenario: &Scenario, from: u64, to: u64) -> (u64, u64) {
-    let mut world = World::new(scenario, 1);
-    let count = |world: &World<'_>| {
-        let probes = world.node(0).expect("it runs").stats().probes;
+fn between(scenario: &Spec, from: u64, to: u64) -> (u64, u64) {
+    let mut world = start(scenario, 1);
+    let count = |world: &Simulation<'_>| {
+        let probes = world.root().node(0).expect("it runs").stats().probes;
         (world.totals().datagrams_sent, probes)
     };
     world.run_until(from);
@@ -23,7 +24,7 @@ fn between(scenario: &Scenario, from: u64, to: u64) -> (u64, u64) {
 }
 
 /// Four nodes: in a smaller ring a wrap and the own record use up the looks of a tick, which then probes nobody.
-fn with_fault(fault: &str) -> Scenario {
+fn with_fault(fault: &str) -> Spec {
     read(&format!("nodes = 4\nduration = \"60s\"\n[[fault]]\nat = \"10s\"\n{fault}\n"))
 }
 
@@ -42,10 +43,10 @@ fn the_timers_of_a_blocked_process_fire_and_what_it_sends_waits() {
 #[test]
 fn an_anomaly_comes_and_goes_until_the_fault_ends() {
     let cycle = with_fault("for = \"9s\"\nblock = [\"*\"]\ncycle = { on = \"2s\", off = \"1s\" }");
-    for start in [10, 13, 16] {
-        let (blocked, _) = between(&cycle, start * S, (start + 2) * S - 1);
-        let (quiet, _) = between(&cycle, (start + 2) * S - 1, (start + 3) * S - 1);
-        assert!(blocked == 0 && quiet > 0, "from {start} s on: {blocked}, {quiet}");
+    for begin in [10, 13, 16] {
+        let (blocked, _) = between(&cycle, begin * S, (begin + 2) * S - 1);
+        let (quiet, _) = between(&cycle, (begin + 2) * S - 1, (begin + 3) * S - 1);
+        assert!(blocked == 0 && quiet > 0, "from {begin} s on: {blocked}, {quiet}");
     }
     assert!(between(&cycle, 19 * S, 21 * S).0 > 0);
 }
@@ -71,7 +72,7 @@ fn a_slow_processor_answers_when_its_work_is_done() {
     let failed = |per_input: &str| {
         let scenario =
             with_fault(&format!("slow = {{ nodes = [\"host2\"], per_input = \"{per_input}\" }}"));
-        run(&scenario, 1, &mut |_| {}).totals.probes_failed
+        run(&scenario, 1).totals.probes_failed
     };
     assert_eq!(failed("20ms"), 0);
     assert!(failed("1500ms") > 5, "an ack that takes longer than a probe is none");
@@ -84,8 +85,8 @@ fn inputs_of_a_slow_process_wait_within_the_receive_buffer() {
             "nodes = 6\nduration = \"60s\"\n\
              [[fault]]\nat = \"10s\"\nfor = \"40s\"\nslow = { nodes = [\"host2\"], per_input = \"1s\" }\n",
         );
-        scenario.network.receive_buffer = buffer;
-        run(&scenario, 1, &mut |_| {}).totals.datagrams_overflowed
+        scenario.datacenters[0].scenario.network.receive_buffer = buffer;
+        run(&scenario, 1).totals.datagrams_overflowed
     };
     assert!(overflow(10_000) > 0);
     assert_eq!(overflow(1 << 20), 0);
@@ -123,7 +124,7 @@ fn a_torn_snapshot_may_be_empty_and_a_stale_one_never_is() {
         ));
         (1..=5)
             .map(|seed| {
-                let result = run(&scenario, seed, &mut |_| {});
+                let result = run(&scenario, seed);
                 assert!(result.verdicts[0].held, "seed {seed}: {:?}", result.verdicts[0].measured);
                 result.totals.snapshot_restarts
             })
@@ -153,14 +154,14 @@ fn a_stranger_at_the_address_of_a_dead_host_acks_for_itself_only() {
          [[fault]]\nat = \"10s\"\ncrash = [\"host2\"]\n\
          [[expect]]\ndetected = { node = \"host2\", state = \"failed\", within = \"20s\" }\n",
     );
-    let mut world = World::new(&scenario, 1);
+    let mut world = start(&scenario, 1);
     world.run_until(40 * S);
-    let stranger = world.node(6).expect("the stranger runs");
+    let stranger = world.root().node(6).expect("the stranger runs");
     assert_eq!(stranger.members_len(), 1, "it knows itself only");
-    let observer = world.node(0).expect("host1 runs");
+    let observer = world.root().node(0).expect("host1 runs");
     let state = observer.member_state(uwasa_core::pool::NodeId(1));
     assert_eq!(state, Some(MemberState::Dead));
-    assert!(world.finish().verdicts[0].held);
+    assert!(world.finish().root().result.verdicts[0].held);
 }
 
 #[test]
@@ -178,7 +179,7 @@ fn every_fault_of_a_process_repeats_itself_and_differs_by_seed() {
          [[fault]]\nat = \"45s\"\nrekey = { nodes = [\"host11\"], keys = [\"EBESExQVFhcYGRobHB0eHw==\"] }\n\
          [[fault]]\nat = \"60s\"\ncrash = [\"host12\"]\n",
     );
-    let hash = |seed| run(&scenario, seed, &mut |_| {}).trace_hash;
+    let hash = |seed| run(&scenario, seed).trace_hash;
     assert_eq!(hash(1), hash(1));
     assert_ne!(hash(1), hash(2));
 }

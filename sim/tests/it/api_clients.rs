@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use rayon::prelude::*;
-use uwasa_sim::check::Standing;
-use uwasa_sim::scenario::parse;
-use uwasa_sim::swarm::trial::run_text;
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
+
+use crate::harness::run_text;
 
 /// Seeds within which a bug must be found in its scenario.
 const SEEDS: u64 = 30;
@@ -61,7 +62,7 @@ fn wrong_keys_are_explained() {
             "title = 't'\nnodes = 3\nservers = 3\nduration = '9s'\nagent.session_ttl_min = '5s'\n\
              work = [{{ at = '0s', api = 'a' }}, {{ at = '0s', {keys} }}]"
         );
-        let errors = parse(&text, Path::new("t.toml"), &[]).expect_err(keys).to_string();
+        let errors = Spec::parse(&text, Path::new("t.toml"), &[]).expect_err(keys).to_string();
         assert!(errors.contains(wanted), "{errors}");
     }
 }

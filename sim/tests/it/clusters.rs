@@ -2,34 +2,27 @@
 
 use std::path::Path;
 
-use uwasa_sim::check::Invariants;
-use uwasa_sim::fact::{
-    CallResult, DiskDamage, Fact, Health, HostState, Listener, LockLoss, LockStep, Moment, Scene,
-    ServerFact, SessionEnd,
+use uwasa_sim_engine::fact::{
+    CallResult, DiskDamage, Fact, Health, HostState, LockLoss, LockStep, Moment, ServerFact,
+    SessionEnd, WorldView,
 };
-use uwasa_sim::metrics::{Invariant, SeedResult, Writes};
-use uwasa_sim::scenario::{Measure, Scenario, load, parse};
-use uwasa_sim::world::{Watchers, World, record};
+use uwasa_sim_engine::observer::Observer;
+use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::{SeedResult, Writes};
+use uwasa_sim_engine::run::Simulation;
+use uwasa_sim_scenario::{Measure, Spec};
 
-/// The checkers, and a list of all facts about the cluster.
+use crate::harness::{load, options, run_pool};
+
+/// Lists all facts about the cluster.
 #[derive(Debug)]
-struct Recorder {
-    watchers: Watchers,
-    facts: Vec<(Moment, ServerFact)>,
-}
+struct Recorder<'a>(&'a mut Vec<(Moment, ServerFact)>);
 
-impl Listener for Recorder {
-    fn hear(&mut self, moment: Moment, fact: &Fact<'_>, scene: Scene<'_>) {
-        self.watchers.hear(moment, fact, scene);
-    }
+impl Observer for Recorder<'_> {
+    fn observe(&mut self, _: Moment, _: &Fact<'_>, _: WorldView<'_>) {}
 
-    fn hear_server(&mut self, moment: Moment, fact: &ServerFact, scenario: &Scenario) {
-        self.watchers.hear_server(moment, fact, scenario);
-        self.facts.push((moment, fact.clone()));
-    }
-
-    fn verdicts(&mut self, at: u64, scene: Scene<'_>) -> Vec<Invariant> {
-        self.watchers.verdicts(at, scene)
+    fn observe_server(&mut self, moment: Moment, fact: &ServerFact, _: WorldView<'_>) {
+        self.0.push((moment, fact.clone()));
     }
 }
 
@@ -46,17 +39,17 @@ fn seconds(nanos: u64) -> f64 {
 impl Run {
     /// Seed 1, which must break no invariant and meet all expectations.
     #[track_caller]
-    fn of(scenario: &Scenario) -> Self {
-        let watchers =
-            Watchers { invariants: Some(Invariants::all(scenario)), ..Watchers::default() };
-        let mut recorder = Recorder { watchers, facts: Vec::new() };
-        let mut world = World::watched(scenario, 1, &mut recorder);
-        world.run_until(scenario.duration);
-        let (result, _, writes) = world.finish_with_writes();
+    fn of(scenario: &Spec) -> Self {
+        let mut facts = Vec::new();
+        let recorder = Box::new(Recorder(&mut facts));
+        let PoolRun { result, writes, .. } =
+            Simulation::observed(&scenario.for_seed(1), 1, &options(), Some(recorder))
+                .finish()
+                .into_root();
         let broken: Vec<_> = result.invariants.iter().filter(|it| it.first.is_some()).collect();
         assert!(broken.is_empty(), "{broken:?}");
         assert!(!result.notes.iter().any(|note| note.contains("is a bug")), "{:?}", result.notes);
-        Self { result, writes: writes.expect("it has servers"), facts: recorder.facts }
+        Self { result, writes: writes.expect("it has servers"), facts }
     }
 
     #[track_caller]
@@ -109,8 +102,8 @@ impl Run {
     }
 }
 
-fn scenario(text: &str) -> Scenario {
-    parse(&format!("title = \"t\"\n{text}"), Path::new("t.toml"), &[])
+fn scenario(text: &str) -> Spec {
+    Spec::parse(&format!("title = \"t\"\n{text}"), Path::new("t.toml"), &[])
         .unwrap_or_else(|errors| panic!("{errors}"))
 }
 
@@ -141,13 +134,8 @@ fn the_lock_of_a_dead_host_moves_after_serf_health_and_the_lock_delay() {
 #[test]
 fn a_host_that_is_cut_off_is_no_healthy_observer() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/questions/one-host-cut.toml");
-    let run = record(
-        &load(&file, &["config.rules=serf".into()]).expect("it is valid"),
-        1,
-        None,
-        &mut |_| (),
-    );
-    let reports = run.result.false_failures.iter().zip(&run.aftermath.told_by_sick);
+    let run = run_pool(&load(&file, &["config.rules=serf".into()]).expect("it is valid"), 1);
+    let reports = run.result.false_failures.iter().zip(&run.recovery.told_by_sick);
     let own: Vec<_> = reports.filter(|(report, _)| report.observer == "host7").collect();
     assert!(!own.is_empty() && own.iter().all(|(_, is_degraded)| **is_degraded), "{own:?}");
 }
@@ -456,7 +444,7 @@ fault = [
   { at = "1s", partition = { bridge = ["leader"] } },
 ]
 "#;
-    let errors = parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong");
+    let errors = Spec::parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong");
     insta::assert_snapshot!(errors.messages.join("\n"));
 }
 
@@ -503,6 +491,6 @@ service = [
 fault = [{ at = "1s", revoke_token = "host4", service = "web" }]
 work = [{ at = "1s", replace_ca = "host1" }]
 "#;
-    let errors = parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong");
+    let errors = Spec::parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong");
     insta::assert_snapshot!(errors.messages.join("\n"));
 }

@@ -5,16 +5,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use rayon::prelude::*;
-use uwasa_sim::capsule::size;
-use uwasa_sim::check::{Standing, replay};
-use uwasa_sim::metrics::Route;
-use uwasa_sim::scenario::{Nanos, Scenario, parse};
-use uwasa_sim::shrink::{Limits, shrink};
-use uwasa_sim::swarm::trial::{run, run_text};
-use uwasa_sim::swarm::{Bounds, generate, generate_federation};
-use uwasa_sim::world::{Federated, play_federation};
+use uwasa_sim_commands::search::capsule::size;
+use uwasa_sim_commands::search::shrink::Limits;
+use uwasa_sim_commands::search::swarm::{Bounds, generate, generate_federation};
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::results::metrics::Route;
+use uwasa_sim_engine::run::{Options, Run, run};
+use uwasa_sim_scenario::{Nanos, Spec};
 use uwasa_testkit::campaign;
 
+use crate::harness::{options, run_text, shrink, trial};
 use crate::worlds::capsule;
 
 const SECOND: Nanos = 1_000_000_000;
@@ -44,9 +44,9 @@ service = [{ name = "web", instances = 1 }]
 "#;
 const CUT: &str = "wan.fault=[{ at = '20s', for = '25s', partition = 'us' }]";
 
-fn parsed(text: &str, sets: &[&str]) -> Result<Scenario, String> {
+fn parsed(text: &str, sets: &[&str]) -> Result<Spec, String> {
     let sets: Vec<String> = sets.iter().map(ToString::to_string).collect();
-    parse(text, Path::new("t.toml"), &sets).map_err(|errors| errors.to_string())
+    Spec::parse(text, Path::new("t.toml"), &sets).map_err(|errors| errors.to_string())
 }
 
 /// [`THREE`], outside a campaign with one server and one client in each datacenter.
@@ -55,17 +55,16 @@ fn three() -> String {
 }
 
 /// A run of [`three`] that violates no invariant.
-fn played(sets: &[&str]) -> Federated {
-    let run =
-        play_federation(&parsed(&three(), sets).expect("a valid scenario"), 1, None, &mut |_| {})
-            .expect("it has datacenters");
+fn played(sets: &[&str]) -> Run {
+    let run = run(&parsed(&three(), sets).expect("a valid scenario"), 1, &options());
+    assert!(run.wan.is_some(), "it has datacenters");
     let broken: Vec<_> =
-        run.whole.result.invariants.iter().filter(|it| it.standing == Standing::Fail).collect();
+        run.root().result.invariants.iter().filter(|it| it.standing == Standing::Fail).collect();
     assert!(broken.is_empty(), "{broken:?}");
     run
 }
 
-fn routes(run: &Federated) -> &[Route; 3] {
+fn routes(run: &Run) -> &[Route; 3] {
     run.routes[0][..].try_into().expect("three groups")
 }
 
@@ -79,11 +78,11 @@ fn a_silent_datacenter_fails_fast_comes_back_soon_and_slows_no_local_request() {
     }
     assert!(failover.failed == 0 && failover.slowest_answer < Some(3 * SECOND), "{failover:?}");
     for name in ["right_datacenter", "at_most_once", "fails_fast", "wan_recovers", "linearizable"] {
-        let verdict = cut.whole.result.invariants.iter().find(|it| it.name == name);
+        let verdict = cut.root().result.invariants.iter().find(|it| it.name == name);
         assert_eq!(verdict.map(|it| it.standing), Some(Standing::Pass), "{name}");
     }
-    for ((_, cut), (_, calm)) in cut.datacenters.iter().zip(&calm.datacenters) {
-        let (cut, calm) = (cut.as_ref().unwrap(), calm.as_ref().unwrap());
+    for (cut, calm) in cut.datacenters.iter().zip(&calm.datacenters) {
+        let (cut, calm) = (cut.writes.as_ref().unwrap(), calm.writes.as_ref().unwrap());
         assert!(
             cut.unanswered == calm.unanswered && cut.acknowledged.abs_diff(calm.acknowledged) <= 1
         );
@@ -120,18 +119,20 @@ fn a_frozen_server_is_passed_over_and_no_own_leader_is_needed() {
 
 #[test]
 fn a_run_does_not_depend_on_who_listens_and_datacenters_differ() {
-    let (scenario, run) = (parsed(&three(), &[CUT]).unwrap(), played(&[CUT]));
-    assert_eq!(replay::check(&scenario, 1, run.whole.result.trace_hash), Ok(()));
-    assert_ne!(run.whole.result.trace_hash, played(&[]).whole.result.trace_hash);
-    assert_ne!(run.datacenters[1].0.result.trace_hash, run.datacenters[2].0.result.trace_hash);
+    let scenario = parsed(&three(), &[CUT]).unwrap();
+    let unchecked = run(&scenario, 1, &Options { unchecked: true, ..options() });
+    let run = played(&[CUT]);
+    assert_eq!(unchecked.root().result.trace_hash, run.root().result.trace_hash);
+    assert_ne!(run.root().result.trace_hash, played(&[]).root().result.trace_hash);
+    assert_ne!(run.datacenters[1].result.trace_hash, run.datacenters[2].result.trace_hash);
 }
 
 #[test]
 fn a_datacenter_overrides_the_defaults_and_adds_to_their_lists() {
     let sets =
         ["servers.election=2s", "datacenter[1].servers=1", "datacenter[2].nodes={ name = 'n{n}' }"];
-    let scenario = parsed(THREE, &sets).unwrap();
-    let all = scenario.datacenters();
+    let spec = parsed(THREE, &sets).unwrap();
+    let (scenario, all) = (spec.root(), &spec.datacenters);
     let plans: Vec<_> = all.iter().map(|it| it.servers().unwrap()).collect();
     assert_eq!(
         plans.iter().map(|it| (it.count, it.election / SECOND)).collect::<Vec<_>>(),
@@ -139,8 +140,8 @@ fn a_datacenter_overrides_the_defaults_and_adds_to_their_lists() {
     );
     assert_eq!((plans[0].clients.len(), plans[0].remote.len(), all[2].node_name(3)), (1, 3, "n4"));
     assert_eq!((scenario.node_name(3), scenario.node_name(4)), ("host1.us", "n1.asia"));
-    assert!(scenario.servers().is_none() && all[0].datacenters().is_empty());
-    let hash = |sets: &[&str]| parsed(THREE, sets).unwrap().config_hash;
+    assert!(scenario.servers().is_none() && !all[0].is_wan);
+    let hash = |sets: &[&str]| parsed(THREE, sets).unwrap().root().config_hash;
     assert_eq!(hash(&[]), hash(&["title=other"]));
     for set in [CUT, "datacenter[2].nodes=5", "datacenter[0].work[0].datacenter=asia"] {
         assert_ne!(hash(&[]), hash(&[set]), "{set}");
@@ -308,7 +309,7 @@ fn random_federations_are_valid_and_violate_nothing() {
         let text = generate_federation(seed, &Bounds::default()).document.render();
         let scenario = parsed(&text, &[]).unwrap_or_else(|error| panic!("{error}\n{text}"));
         if seed <= campaign::size(1, 6) {
-            assert_eq!(run(&scenario, seed).failures, []);
+            assert_eq!(trial(&scenario, seed).failures, []);
         }
     });
 }
@@ -324,7 +325,7 @@ fn the_swarm_finds_each_planted_bug_and_its_scenario_shrinks() {
         let capsule = campaign::pinned(mutant, seed, 1..=200, |seed| {
             capsule(&generate(seed, &bounds), checker)
         });
-        let small = shrink(&capsule, Limits { runs: 16 }, &mut |_| {}).unwrap();
+        let small = shrink(&capsule, Limits { runs: 16 }).unwrap();
         assert!(size(&small.scenario) < size(&capsule.scenario), "{}", small.scenario);
         let healthy = small
             .scenario

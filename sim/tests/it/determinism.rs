@@ -6,21 +6,23 @@ use std::sync::Arc;
 use uwasa_core::config::Options;
 use uwasa_core::tags::Tags;
 use uwasa_core::trace::MemberState;
-use uwasa_sim::metrics::SeedResult;
-use uwasa_sim::outcome::{Outcome, Timing};
-use uwasa_sim::scenario::{
-    Degradation, Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network,
-    NodeIndex, NodeSpec, OnDisk, Scenario, Start, Work, WorkKind,
+use uwasa_sim_engine::net::topology::Topology;
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::results::outcome::Timing;
+use uwasa_sim_scenario::{
+    Datacenter, Degradation, Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos,
+    Network, NodeIndex, NodeSpec, OnDisk, Scenario, Spec, Start, Work, WorkKind,
 };
-use uwasa_sim::topology::Topology;
-use uwasa_sim::world::{World, run};
+
+use crate::harness::{run, run_pool, start};
 
 const MS: Nanos = 1_000_000;
 const S: Nanos = 1_000 * MS;
 
 /// `nodes` hosts from 192.168.33.10 upwards, half a millisecond to one apart.
 fn scenario(nodes: u16, duration: Nanos, start: Start) -> Scenario {
-    let spec = |index: u16| {
+    let node = |index: u16| {
         let [high, low] = (index + 10).to_be_bytes();
         let addr = SocketAddr::from(([192, 168, 33 + high, low], 7946));
         let name = format!("host{}", index + 1);
@@ -36,7 +38,7 @@ fn scenario(nodes: u16, duration: Nanos, start: Start) -> Scenario {
         config_hash: 0,
         seeds: vec![1],
         duration,
-        nodes: (0..nodes).map(spec).collect(),
+        nodes: (0..nodes).map(node).collect(),
         start,
         config: Arc::new(options.validate().expect("the preset is valid")),
         network: Network {
@@ -91,8 +93,12 @@ fn expect(kind: ExpectKind) -> Expect {
     Expect { line: 0, reason: String::new(), seeds_ppm: 1_000_000, kind }
 }
 
+fn spec(scenario: &Scenario) -> Spec {
+    Datacenter::plain(scenario.clone()).into()
+}
+
 fn go(scenario: &Scenario, seed: u64) -> SeedResult {
-    run(scenario, seed, &mut |_| {})
+    run(&spec(scenario), seed)
 }
 
 fn assert_held(result: &SeedResult) {
@@ -255,8 +261,8 @@ fn a_healed_partition_of_unequal_sides_comes_together_while_one_side_still_knows
 fn two_hosts_that_announce_the_same_private_address_join_and_fail() {
     let mut pair = scenario(2, 60 * S, cold(2));
     let private: SocketAddr = "10.0.2.15:7946".parse().expect("an address");
-    for spec in &mut pair.nodes {
-        spec.advertise = private;
+    for node in &mut pair.nodes {
+        node.advertise = private;
     }
     if let Start::Cold { boot, .. } = &mut pair.start {
         boot[1] = 2 * S;
@@ -292,9 +298,10 @@ fn warm_deploy(faults: Vec<Fault>) -> Scenario {
 #[test]
 fn a_node_that_crashes_while_an_event_spreads_spoils_no_figure() {
     let crash = fault(10 * S + MS, None, FaultKind::Crash { nodes: vec![7] });
-    let cluster = warm_deploy(vec![crash]);
-    let results = [go(&cluster, 1), go(&cluster, 2)];
-    let outcome = Outcome::judge(&cluster, &results, Timing::default());
+    let cluster = spec(&warm_deploy(vec![crash]));
+    let runs = vec![run_pool(&cluster, 1), run_pool(&cluster, 2)];
+    let PoolSummary { results, outcome, .. } =
+        PoolSummary::new(cluster.root(), runs, &Timing::default());
     let expect = &outcome.expects[0];
     assert!(expect.met, "{expect:?}");
     let figures = expect.figures.as_ref().expect("a time per seed");
@@ -372,11 +379,12 @@ fn a_stopped_process_leaves_only_when_it_goes_on() {
     cluster.workload = vec![work(5 * S, WorkKind::Leave { nodes: vec![1], exit_after: 10 * S })];
     cluster.faults =
         vec![fault(12 * S, Some(40 * S), FaultKind::Pause { nodes: vec![1], cycle: None })];
-    let mut world = World::new(&cluster, 1);
+    let cluster = spec(&cluster);
+    let mut world = start(&cluster, 1);
     world.run_until(39 * S);
-    assert!(world.node(1).is_some(), "it is stopped and cannot exit");
+    assert!(world.root().node(1).is_some(), "it is stopped and cannot exit");
     world.run_until(40 * S);
-    assert!(world.node(1).is_none(), "it goes on, and exits");
+    assert!(world.root().node(1).is_none(), "it goes on, and exits");
 }
 
 #[test]

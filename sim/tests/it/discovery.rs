@@ -1,6 +1,6 @@
 //! Services that change at run time, the agent cache, and semaphores.
 
-use uwasa_sim::fact::{CallResult, Health, LockStep, ServerFact};
+use uwasa_sim_engine::fact::{CallResult, Health, LockStep, ServerFact};
 
 use crate::clusters::Run;
 

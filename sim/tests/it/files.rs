@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use uwasa_sim::capsule::Capsule;
-use uwasa_sim::history::document::Document;
+use uwasa_sim_commands::search::capsule::Capsule;
+use uwasa_sim_engine::results::history::Document;
 
 use crate::program::{folder, sim, text};
 

@@ -9,13 +9,11 @@ mod api_clients;
 mod arrivals;
 mod audit;
 mod black_box;
-#[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod browser;
 mod ci;
 mod cli;
 mod clusters;
 mod config_files;
-#[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod datacenters;
 mod determinism;
 mod discovery;
@@ -23,6 +21,7 @@ mod figures;
 mod files;
 mod flight;
 mod folders;
+mod harness;
 mod mutants;
 mod network_faults;
 mod paper;
@@ -46,7 +45,6 @@ mod scenario_serf;
 mod scenario_work;
 mod serf;
 mod server_history;
-#[expect(clippy::disallowed_methods, reason = "tests the released `Scenario::servers`")]
 mod server_mutants;
 mod servers;
 mod split_reports;

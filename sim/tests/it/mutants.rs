@@ -6,17 +6,16 @@ use std::path::Path;
 use rayon::prelude::*;
 use toml::Value;
 use uwasa_core::config::Mutant;
-use uwasa_sim::capsule::{Capsule, size};
-use uwasa_sim::check::Standing;
-use uwasa_sim::metrics::SeedResult;
-use uwasa_sim::scenario::{Scenario, load};
-use uwasa_sim::shrink::{Limits, shrink};
-use uwasa_sim::swarm::document::Document;
-use uwasa_sim::swarm::trial::run_text;
-use uwasa_sim::swarm::{Bounds, generate};
-use uwasa_sim::world;
+use uwasa_sim_commands::search::capsule::{Capsule, size};
+use uwasa_sim_commands::search::shrink::Limits;
+use uwasa_sim_commands::search::swarm::document::Document;
+use uwasa_sim_commands::search::swarm::{Bounds, generate};
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
 
+use crate::harness::{load, run, run_text, shrink};
 use crate::worlds::capsule;
 
 /// Seeds of the swarm in which a mutant must be found.
@@ -79,7 +78,7 @@ const fn pinned_seed(mutant: Mutant) -> u64 {
     }
 }
 
-fn scenario(name: &str, mutated: bool) -> Scenario {
+fn scenario(name: &str, mutated: bool) -> Spec {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/mutants/{name}.toml"));
     let sets = if mutated { vec![format!("config.mutant={name}")] } else { Vec::new() };
     load(&file, &sets).unwrap_or_else(|errors| panic!("{}", errors.messages.join("\n")))
@@ -98,8 +97,11 @@ fn every_mutant_is_found_by_its_checker() {
     let mut wrong = Vec::new();
     for (mutant, name) in Mutant::ALL {
         let scenario = scenario(name, true);
-        assert!(scenario.nodes.len() <= 5 && scenario.faults.len() <= 2, "{name} is small");
-        let found = broken(&world::run(&scenario, 1, &mut |_| ()));
+        assert!(
+            scenario.root().nodes.len() <= 5 && scenario.root().faults.len() <= 2,
+            "{name} is small"
+        );
+        let found = broken(&run(&scenario, 1));
         if !found.iter().any(|(checker_found, _)| *checker_found == checker(mutant)) {
             wrong.push(format!("{name}: {} is silent, found {found:?}", checker(mutant)));
         }
@@ -113,7 +115,7 @@ fn the_same_worlds_without_the_bugs_break_nothing() {
     for (_, name) in Mutant::ALL {
         let scenario = scenario(name, false);
         for seed in 1..=campaign::size(1, 3) {
-            let found = broken(&world::run(&scenario, seed, &mut |_| ()));
+            let found = broken(&run(&scenario, seed));
             if !found.is_empty() {
                 wrong.push(format!("{name}, seed {seed}: {found:?}"));
             }
@@ -171,8 +173,8 @@ fn the_swarm_finds_every_mutant_and_makes_it_small() {
                 Some(it) => Err(format!("{name}, seed {seed}: also without the bug: {}", it.text)),
             };
         }
-        let small = shrink(&capsule, Limits { runs: RUNS }, &mut |_| ())
-            .map_err(|error| format!("{name}: {error}"))?;
+        let small =
+            shrink(&capsule, Limits { runs: RUNS }).map_err(|error| format!("{name}: {error}"))?;
         size(&small.scenario).ok_or("the small scenario is refused")?;
         match objection(*mutant, &small) {
             None => Ok(()),

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use uwasa_sim::metrics::SeedResult;
-use uwasa_sim::scenario::{FaultKind, parse};
-use uwasa_sim::world::run;
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_scenario::{FaultKind, Spec};
+
+use crate::harness::run;
 
 /// Twelve warm hosts; host1 sends an event after five seconds.
 const HEAD: &str = "title = \"T\"\nnodes = 12\nduration = \"30s\"\nstart = \"warm\"\nnetwork = { latency = \"1ms\" }\n\n\
@@ -18,8 +19,8 @@ fn go(faults: &str, seed: u64) -> SeedResult {
 fn go_for(duration: &str, faults: &str, seed: u64) -> SeedResult {
     let text = format!("{HEAD}{faults}");
     let sets = [format!("duration={duration}")];
-    let scenario = parse(&text, Path::new("x.toml"), &sets).expect("it is right");
-    run(&scenario, seed, &mut |_| {})
+    let scenario = Spec::parse(&text, Path::new("x.toml"), &sets).expect("it is right");
+    run(&scenario, seed)
 }
 
 /// How many of the twelve hosts have got the event of host1, and after what time the last of them, in seconds.
@@ -109,15 +110,15 @@ fn deaths_of_hosts_that_cannot_be_reached_by_datagrams_are_not_false() {
 fn a_zone_is_cut_off_by_its_name() {
     let text = "title = \"T\"\nnodes = 80\nduration = \"60s\"\nregions = [\"a\", \"b\", \"c\"]\n\n\
                 [[fault]]\nat = \"10s\"\npartition = \"b\"\n";
-    let scenario = parse(text, Path::new("x.toml"), &[]).expect("it is right");
-    let FaultKind::Partition { groups, one_way: false } = &scenario.faults[0].kind else {
+    let scenario = Spec::parse(text, Path::new("x.toml"), &[]).expect("it is right");
+    let FaultKind::Partition { groups, one_way: false } = &scenario.root().faults[0].kind else {
         panic!("a partition")
     };
     let zone: Vec<u32> = (27..54).collect();
     let others: Vec<u32> = (0..27).chain(54..80).collect();
     assert_eq!(*groups, [zone, others]);
     let refused = |set: &str| {
-        let errors = parse(text, Path::new("x.toml"), &[set.into()]).expect_err(set);
+        let errors = Spec::parse(text, Path::new("x.toml"), &[set.into()]).expect_err(set);
         errors.to_string()
     };
     assert!(refused("fault[0].partition=zone").ends_with(
@@ -130,7 +131,7 @@ fn a_zone_is_cut_off_by_its_name() {
 fn only_faults_of_hosts_come_and_go_at_each_for_itself() {
     let text = "title = \"T\"\nnodes = 3\nduration = \"60s\"\n\n[[fault]]\nat = \"10s\"\ncut = { from = \"host1\" }\n\
                 cycle = { on = { low = \"0s\", high = \"2s\" }, off = \"1s\", each = true }\n";
-    let errors = parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong").to_string();
+    let errors = Spec::parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong").to_string();
     assert_eq!(
         errors,
         "x.toml:8:16: fault[0].cycle.on: low must be longer than \"0s\"\nx.toml:8:64: fault[0].cycle.each: applies only to host faults, not to network faults: leave it out"

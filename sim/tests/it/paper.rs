@@ -14,11 +14,13 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use uwasa_sim::analytic::{DetectionFloor, RandomPhase, expected_misses, transmit_limit};
-use uwasa_sim::metrics::SeedResult;
-use uwasa_sim::papers::rules::{Model, spread};
-use uwasa_sim::runner::{self, Progress};
-use uwasa_sim::scenario::parse;
+use uwasa_sim_base::monte_carlo::{Model, spread};
+use uwasa_sim_engine::results::analytic::{
+    DetectionFloor, RandomPhase, expected_misses, transmit_limit,
+};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::run::runner::{Progress, run_seeds};
+use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
 
 /// Worlds at once; the test harness runs the tests themselves side by side.
@@ -51,11 +53,12 @@ fn sizes() -> impl Iterator<Item = Size> {
 }
 
 fn run(text: &str, seeds: usize) -> Vec<SeedResult> {
-    let scenario = parse(text, Path::new("paper.toml"), &[]).unwrap_or_else(|errors| {
+    let scenario = Spec::parse(text, Path::new("paper.toml"), &[]).unwrap_or_else(|errors| {
         panic!("the scenario is refused:\n{}", errors.messages.join("\n"));
     });
     let seeds: Vec<_> = (1..).take(seeds).collect();
-    runner::run(&scenario, &seeds, JOBS, &Progress::default()).expect("every seed runs")
+    let runs = run_seeds(&scenario, None, &seeds, JOBS, None, &Progress::default());
+    runs.expect("every seed runs").into_iter().map(|run| run.into_root().result).collect()
 }
 
 /// A warm cluster that spreads one event after the other, with nothing else in the way.

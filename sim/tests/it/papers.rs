@@ -2,15 +2,19 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 
-use uwasa_sim::papers::{Effort, Paper, Reproduced, reproduce};
+use uwasa_sim_commands::study::papers::{Effort, Paper, Reproduced, reproduce_until};
+use uwasa_sim_library::LIBRARY;
 
 fn folder(name: &str) -> PathBuf {
     std::env::temp_dir().join(format!("uwasa-papers-{name}-{}", std::process::id()))
 }
 
 fn tiny(paper: Paper, jobs: usize, out: &std::path::Path) -> Reproduced {
-    reproduce(paper, Effort::Tiny, jobs, out, &|_| ()).unwrap_or_else(|error| panic!("{error}"))
+    reproduce_until(&LIBRARY, paper, Effort::Tiny, jobs, out, &|_| (), &AtomicBool::new(false))
+        .unwrap_or_else(|error| panic!("{error}"))
+        .expect("nobody has stopped it")
 }
 
 #[track_caller]

@@ -1,7 +1,7 @@
 //! Whole worlds with queries, keys, and votes about names.
 
+use crate::harness::run;
 use crate::worlds::{held, read};
-use uwasa_sim::world::run;
 
 const OLD_KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 const NEW_KEY: &str = "EBESExQVFhcYGRobHB0eHw==";
@@ -44,7 +44,7 @@ fn silence_is_no_answer_and_a_silent_network_no_ack() {
          [[work]]\nat = \"5s\"\nquery = \"uptime\"\nfrom = \"host1\"\nack = true\nanswer = false\ntimeout = \"2s\"\n\
          [[expect]]\nquery = { name = \"uptime\", acks = 0.9 }\n",
     );
-    let result = run(&scenario, 1, &mut |_| {});
+    let result = run(&scenario, 1);
     assert!(!result.verdicts[0].held);
     assert_eq!(
         result.verdicts[0].measured,
@@ -107,7 +107,7 @@ fn what_the_asking_node_refuses_is_told() {
          tags = { role = \"a{1001}\" }\n\
          [[expect]]\nquery = { name = \"uptime\", responses = 1.0 }\n",
     );
-    let result = run(&scenario, 1, &mut |_| {});
+    let result = run(&scenario, 1);
     assert!(!result.verdicts[0].held);
     assert_eq!(result.verdicts[0].measured, "the originating node refused to send it");
     assert!(result.notes[0].starts_with("at 5.000 s host2 refused: filter on tag \"role\""));
@@ -125,7 +125,7 @@ fn the_same_seed_asks_and_answers_the_same() {
          [[fault]]\nat = \"50s\"\nrestart = [\"host5\"]\nkeep_state = true\n\
          [[work]]\nat = \"52s\"\nforce_leave = \"host7\"\nprune = true\n"
     ));
-    let hash = |seed| run(&scenario, seed, &mut |_| {}).trace_hash;
+    let hash = |seed| run(&scenario, seed).trace_hash;
     assert_eq!(hash(4), hash(4));
     assert_ne!(hash(4), hash(5));
 }

@@ -6,9 +6,9 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use uwasa_sim::metrics::{EventSpread, SeedResult};
-use uwasa_sim::scenario::load;
-use uwasa_sim::world;
+use uwasa_sim_engine::results::metrics::{EventSpread, SeedResult};
+
+use crate::harness::{load, run};
 
 /// The seeds reach their cause without these rules, so that is the run that is pinned. With them no invariant may break.
 const LATER_RULES: [&str; 5] =
@@ -20,12 +20,12 @@ fn summary(name: &str, seeds: &[u64]) -> String {
         |sets: &[String]| load(&file, sets).unwrap_or_else(|problems| panic!("{problems}"));
     let (scenario, today) =
         (loaded(&LATER_RULES.map(|it| format!("config.{it}=false"))), loaded(&[]));
-    let mut text = format!("config {:016x}\n", scenario.config_hash);
+    let mut text = format!("config {:016x}\n", scenario.root().config_hash);
     for &seed in seeds {
-        let result = world::run(&scenario, seed, &mut |_| ());
+        let result = run(&scenario, seed);
         describe(&result, &mut text).expect("writing to a string never fails");
         let is_broken = |result: &SeedResult| result.invariants.iter().any(|it| it.first.is_some());
-        let with_all_rules = world::run(&today, seed, &mut |_| ());
+        let with_all_rules = run(&today, seed);
         assert!(
             is_broken(&result) || !is_broken(&with_all_rules),
             "{:?}",

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use uwasa_sim::scenario::{FaultKind, Spec};
+use uwasa_sim_scenario::{FaultKind, Spec};
 
 use crate::cli::write;
 use crate::program::folder;

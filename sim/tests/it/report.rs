@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use uwasa_core::config::{Config, Options, TimerPhase};
 use uwasa_core::trace::MemberState;
-use uwasa_sim::analytic::{DetectionFloor, RandomPhase};
-use uwasa_sim::metrics::{
+use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase};
+use uwasa_sim_engine::results::metrics::{
     ConvergencePoint, CoordinateErrors, CoordinateSample, Departure, EventSpread, FalseFailure,
     QuerySpread, Replies, SeedResult, Totals, Verdict,
 };
-use uwasa_sim::outcome::{Aftermath, Outcome, Timing};
-use uwasa_sim::report::{write, write_all};
-use uwasa_sim::scenario::{
-    Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network, NodeSpec,
-    OnDisk, Scenario, Start, Work, WorkKind,
+use uwasa_sim_engine::results::outcome::Timing;
+use uwasa_sim_engine::results::{PoolRun, PoolSummary};
+use uwasa_sim_report::save_pool;
+use uwasa_sim_scenario::{
+    Datacenter, Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network,
+    NodeSpec, OnDisk, Scenario, Start, Work, WorkKind,
 };
 
 const SECOND: Nanos = 1_000_000_000;
@@ -250,18 +251,28 @@ fn verdict(held: bool, measured: &str, at: Option<u64>) -> Verdict {
     Verdict { held, measured: measured.into(), at }
 }
 
-fn judge(scenario: &Scenario, results: &[SeedResult]) -> Outcome {
-    Outcome::judge(scenario, results, Timing::default())
-}
-
-/// Through the released entry point, which takes a `Scenario` that was built by hand.
-fn summary_of(
+/// Writes the report of these results, in which a healthy node has reported each false failure.
+fn write_timed(
     scenario: &Scenario,
     results: &[SeedResult],
-    aftermath: Option<&Aftermath>,
-) -> String {
+    timing: &Timing,
+    folder: &Folder,
+) -> Vec<PathBuf> {
+    let mut runs = Vec::from_iter(results.iter().cloned().map(PoolRun::from));
+    for run in &mut runs {
+        run.recovery.told_by_sick = vec![false; run.result.false_failures.len()];
+    }
+    let datacenter = Datacenter::plain(scenario.clone());
+    save_pool(&PoolSummary::new(&datacenter, runs, timing), &[], &folder.0).unwrap()
+}
+
+fn write(scenario: &Scenario, results: &[SeedResult], folder: &Folder) -> Vec<PathBuf> {
+    write_timed(scenario, results, &Timing::default(), folder)
+}
+
+fn summary_of(scenario: &Scenario, results: &[SeedResult]) -> String {
     let folder = Folder::new(&scenario.name);
-    write_all(scenario, results, (&judge(scenario, results), aftermath), None, &folder.0).unwrap();
+    write(scenario, results, &folder);
     fs::read_to_string(folder.0.join("summary.json")).unwrap()
 }
 
@@ -283,7 +294,7 @@ impl Drop for Folder {
 
 fn render(scenario: &Scenario, results: &[SeedResult]) -> String {
     let folder = Folder::new(&scenario.name);
-    let files = write(scenario, results, &judge(scenario, results), &folder.0).unwrap();
+    let files = write(scenario, results, &folder);
     assert!(files.iter().all(|file| file.is_file()));
     assert_eq!(fs::read_dir(&folder.0).unwrap().count(), files.len(), "drafts are gone");
     for file in files.iter().filter(|file| file.extension().is_some_and(|it| it == "svg")) {
@@ -356,9 +367,7 @@ fn summary_of_a_tiny_run() {
         result.verdicts = vec![verdict(held, measured, held.then_some(SECOND / 4))];
         result.notes = vec!["seen".into()];
     }
-    let told = uwasa_sim::metrics::Aftermath { told_by_sick: vec![false], ..Default::default() };
-    let aftermath = Aftermath::of(&scenario, vec![told; 2]);
-    let text = summary_of(&scenario, &results, Some(&aftermath));
+    let text = summary_of(&scenario, &results);
     assert!(!text.contains("somebody") && !text.contains("wall"));
     insta::assert_snapshot!("summary", text);
 }
@@ -366,15 +375,10 @@ fn summary_of_a_tiny_run() {
 #[test]
 fn same_input_same_bytes() {
     let (scenario, results) = demo("same", 20, 5, 0.1);
-    let outcome = judge(&scenario, &results);
-    let timed = Outcome::judge(
-        &scenario,
-        &results,
-        Timing { wall_s: 3.0, virtual_s: 1.0, virtual_per_wall: 0.3, jobs: 2 },
-    );
+    let timed = Timing { wall_s: 3.0, virtual_s: 1.0, virtual_per_wall: 0.3, jobs: 2 };
     let (first, second) = (Folder::new("first"), Folder::new("second"));
-    let one = write(&scenario, &results, &outcome, &first.0).unwrap();
-    let two = write(&scenario, &results, &timed, &second.0).unwrap();
+    let one = write(&scenario, &results, &first);
+    let two = write_timed(&scenario, &results, &timed, &second);
     assert_eq!(one.len(), 14);
     for (one, two) in one.iter().zip(&two) {
         assert_eq!(one.file_name(), two.file_name());
@@ -487,7 +491,7 @@ fn stale_pictures_go_and_other_files_stay() {
     for name in ["convergence-old.png", "my.png", "notes.txt"] {
         fs::write(folder.0.join(name), "x").unwrap();
     }
-    write(&scenario, &results, &judge(&scenario, &results), &folder.0).unwrap();
+    write(&scenario, &results, &folder);
     let there = |name: &str| folder.0.join(name).exists();
     assert!(!there("convergence-old.png") && there("my.png") && there("notes.txt"));
 }
@@ -542,8 +546,7 @@ fn coordinates_are_drawn_where_they_were_measured() {
         result.coordinates = at.map(|at| sample(u64::from(at) * SECOND, off(at))).collect();
     }
     let folder = Folder::new("coordinates-files");
-    let outcome = judge(&scenario, &results);
-    let files = write(&scenario, &results, &outcome, &folder.0).unwrap();
+    let files = write(&scenario, &results, &folder);
     assert_eq!(files.len(), 16);
     let svg = fs::read_to_string(folder.0.join("coordinates.svg")).unwrap();
     well_formed(&svg);
@@ -572,7 +575,7 @@ fn coordinates_are_drawn_where_they_were_measured() {
 
     // A later run into the same folder that measures nothing.
     results.iter_mut().for_each(|result| result.coordinates.clear());
-    write(&scenario, &results, &judge(&scenario, &results), &folder.0).unwrap();
+    write(&scenario, &results, &folder);
     assert!(!folder.0.join("coordinates.png").exists());
     let text = fs::read_to_string(folder.0.join("summary.json")).unwrap();
     assert!(!text.contains("coordinates\": {") && !text.contains("queries\": ["));
@@ -621,9 +624,8 @@ fn queries_are_drawn_up_to_their_deadlines() {
         assert!(page.contains(part), "the page lacks {part}");
     }
     assert!(!page.contains("odd: acks"));
-    let json: serde_json::Value =
-        serde_json::from_str(&summary_of(&scenario, &results, None)).unwrap();
-    assert!(json["over_seeds"].get("cluster_size").is_none(), "nobody has measured it");
+    let json: serde_json::Value = serde_json::from_str(&summary_of(&scenario, &results)).unwrap();
+    assert_eq!(json["over_seeds"]["cluster_size"], serde_json::json!([]), "nobody has measured it");
     let first = &json["runs"][0]["queries"][0];
     assert_eq!((&first["acks"]["came"], &first["acks"]["t100_s"]), (&10.into(), &0.09.into()));
     assert!(first["responses"].is_null());

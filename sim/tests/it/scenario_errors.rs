@@ -2,12 +2,14 @@
 
 use std::path::Path;
 
-use uwasa_sim::scenario::parse;
+use uwasa_sim_scenario::Spec;
+
+use crate::harness::load;
 
 /// The messages for `text`, one per line.
 fn errors(text: &str, sets: &[&str]) -> String {
     let sets: Vec<String> = sets.iter().map(ToString::to_string).collect();
-    parse(text, Path::new("scenarios/x.toml"), &sets)
+    Spec::parse(text, Path::new("scenarios/x.toml"), &sets)
         .expect_err("the scenario is wrong")
         .to_string()
 }
@@ -97,9 +99,8 @@ error_texts! {
 
 #[test]
 fn a_file_that_is_not_there_is_an_error_of_its_own() {
-    let error = uwasa_sim::scenario::load(Path::new("scenarios/nowhere.toml"), &[])
-        .expect_err("no such file")
-        .to_string();
+    let error =
+        load(Path::new("scenarios/nowhere.toml"), &[]).expect_err("no such file").to_string();
     assert!(error.starts_with("scenarios/nowhere.toml: cannot be read: "), "{error}");
 }
 
@@ -118,14 +119,15 @@ fn a_cold_start_may_try_the_limits() {
     let text = with(
         "start = \"cold\"\nconfig = { members_max = 10, cidrs_allowed = [\"10.0.0.0/28\"] }\n",
     );
-    parse(&text, Path::new("x.toml"), &[])
+    Spec::parse(&text, Path::new("x.toml"), &[])
         .expect("members beyond the limits are refused in the run");
 }
 
 #[test]
 fn parts_from_the_command_line_have_a_place() {
     let sets = ["expect=[{ no_false_failures = true }]".to_owned()];
-    let scenario = parse(&with(""), Path::new("scenarios/x.toml"), &sets).expect("a scenario");
+    let spec = Spec::parse(&with(""), Path::new("scenarios/x.toml"), &sets).expect("a scenario");
+    let scenario = spec.root();
     assert_eq!(scenario.place(scenario.expects[0].line), "scenarios/x.toml (--set)");
     assert_eq!(scenario.place(7), "scenarios/x.toml:7");
 }

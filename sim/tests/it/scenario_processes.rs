@@ -2,19 +2,21 @@
 
 use std::path::Path;
 
-use uwasa_sim::scenario::{Cycle, FaultKind, OnDisk, Scenario, parse};
+use uwasa_sim_scenario::{Cycle, Datacenter, FaultKind, OnDisk, Spec};
 
 const HEAD: &str = "title = \"T\"\nnodes = 9\nduration = \"60s\"\n\n";
 
 fn errors(text: &str) -> String {
-    parse(&format!("{HEAD}{text}"), Path::new("scenarios/x.toml"), &[])
+    Spec::parse(&format!("{HEAD}{text}"), Path::new("scenarios/x.toml"), &[])
         .expect_err("the scenario is wrong")
         .to_string()
 }
 
-fn read(text: &str) -> Scenario {
-    parse(&format!("{HEAD}{text}"), Path::new("scenarios/x.toml"), &[])
+fn read(text: &str) -> Datacenter {
+    Spec::parse(&format!("{HEAD}{text}"), Path::new("scenarios/x.toml"), &[])
         .unwrap_or_else(|errors| panic!("{errors}"))
+        .root()
+        .clone()
 }
 
 macro_rules! error_texts {

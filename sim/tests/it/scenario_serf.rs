@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use uwasa_core::trace::MemberStatus;
-use uwasa_sim::scenario::{
-    Answer, ExpectKind, FaultKind, KeyVerb, OnDisk, Scenario, WorkKind, parse,
+use uwasa_sim_scenario::{
+    Answer, Datacenter, ExpectKind, FaultKind, KeyVerb, OnDisk, Spec, WorkKind,
 };
 
 const S: u64 = 1_000_000_000;
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 
-fn read(text: &str) -> Scenario {
+fn read(text: &str) -> Datacenter {
     let text = format!("title = \"T\"\nduration = \"60s\"\n{text}");
-    parse(&text, Path::new("scenarios/x.toml"), &[]).expect("a scenario")
+    Spec::parse(&text, Path::new("scenarios/x.toml"), &[]).expect("a scenario").root().clone()
 }
 
 #[test]

@@ -1,20 +1,15 @@
 //! What scenario files say about load: work that is repeated, and what is expected of many events at once.
 
-use std::path::Path;
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_scenario::WorkKind;
 
-use uwasa_sim::metrics::SeedResult;
-use uwasa_sim::scenario::{Scenario, WorkKind, parse};
-use uwasa_sim::world::run;
+use crate::harness::run;
+use crate::worlds::read;
 
 const MS: u64 = 1_000_000;
 
-fn read(text: &str) -> Scenario {
-    let text = format!("title = \"T\"\nnetwork = {{ latency = \"1ms\" }}\n{text}");
-    parse(&text, Path::new("scenarios/x.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
-}
-
 fn first(text: &str) -> SeedResult {
-    run(&read(text), 1, &mut |_| {})
+    run(&read(text), 1)
 }
 
 #[test]
@@ -26,6 +21,7 @@ fn repeated_work_is_numbered_and_spread_over_time() {
          [[work]]\nat = \"5s\"\nevent = \"once\"\npayload = \"{n}\"\n",
     );
     let told: Vec<_> = scenario
+        .root()
         .workload
         .iter()
         .filter_map(|work| {
@@ -38,6 +34,7 @@ fn repeated_work_is_numbered_and_spread_over_time() {
     assert_eq!(told[11], (2_110 * MS, "e", b"12 of 12".as_slice()));
     assert_eq!(told[12], (5_000 * MS, "once", b"{n}".as_slice()), "it has no number");
     let asked: Vec<_> = scenario
+        .root()
         .workload
         .iter()
         .filter_map(|work| {
@@ -55,6 +52,7 @@ fn leaves_come_one_after_the_other() {
          [[work]]\nat = \"2s\"\nleave = [\"host4\", \"host1..host2\"]\nevery = \"3s\"\nexit_after = \"0s\"\n",
     );
     let leaves: Vec<_> = scenario
+        .root()
         .workload
         .iter()
         .filter_map(|work| {

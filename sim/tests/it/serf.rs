@@ -1,11 +1,11 @@
 //! Whole worlds with what Serf adds to membership: statuses, tags, forced leaves, snapshots, claimed names.
 
+use crate::harness::run;
 use crate::worlds::{held, read};
-use uwasa_sim::world::run;
 
 /// What the first expectation measured, and whether it held.
 fn first_verdict(text: &str) -> (bool, String) {
-    let result = run(&read(text), 1, &mut |_| {});
+    let result = run(&read(text), 1);
     (result.verdicts[0].held, result.verdicts[0].measured.clone())
 }
 
@@ -76,7 +76,7 @@ fn a_node_rejoins_from_its_disk_even_if_the_start_plan_knows_nobody() {
     };
     let results = held(&text(true));
     assert!(results.iter().all(|result| result.totals.snapshot_restarts == 1));
-    let forgetful = run(&read(&text(false)), 1, &mut |_| {});
+    let forgetful = run(&read(&text(false)), 1);
     assert_eq!((forgetful.totals.snapshot_restarts, forgetful.verdicts[0].held), (0, false));
 }
 
@@ -126,6 +126,6 @@ fn who_claims_a_name_spoils_no_ground_truth() {
         assert_eq!(result.events[0].audience, 6, "the host that claims a name is nobody");
         assert!(result.departures.is_empty());
     }
-    let (a, b) = (run(&read(text), 9, &mut |_| {}), run(&read(text), 9, &mut |_| {}));
+    let (a, b) = (run(&read(text), 9), run(&read(text), 9));
     assert_eq!(a.trace_hash, b.trace_hash);
 }

@@ -3,11 +3,13 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use uwasa_sim::history::{Document, History, LIMIT, leaders};
-use uwasa_sim::metrics::servers::{Act, Ballot, End, ServerHistory, State};
-use uwasa_sim::scenario::{Scenario, parse};
-use uwasa_sim::why::leaders::WhyLeader;
-use uwasa_sim::world::play;
+use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::history::{Document, LIMIT, leaders};
+use uwasa_sim_engine::results::metrics::servers::{Act, Ballot, End, Role, ServerHistory, State};
+use uwasa_sim_report::why::leaders::WhyLeader;
+use uwasa_sim_scenario::Spec;
+
+use crate::harness::{record, run};
 
 const SECOND: u64 = 1_000_000;
 
@@ -23,15 +25,14 @@ work = [
 ]
 "#;
 
-fn scenario(text: &str) -> Scenario {
+fn scenario(text: &str) -> Spec {
     let text = format!("title = \"t\"\n{text}");
-    parse(&text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
+    Spec::parse(&text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
-fn recorded(scenario: &Scenario, limit: usize) -> (Document, Option<ServerHistory>) {
-    let history = Some(History::new(scenario, limit));
-    let (recorded, writes) = play(scenario, 1, history, &mut |_| ());
-    (recorded.history.expect("a history was asked for"), writes.and_then(|it| it.history))
+fn recorded(scenario: &Spec, limit: usize) -> (Document, Option<ServerHistory>) {
+    let PoolRun { history, writes, .. } = record(scenario, 1, limit);
+    (history.expect("a history was asked for"), writes.and_then(|it| it.history))
 }
 
 /// The scenario in which whoever leads after five seconds is switched off.
@@ -49,7 +50,7 @@ fn leader_dies() -> (u32, Document, ServerHistory) {
 #[test]
 fn recording_does_not_change_the_run() {
     let scenario = scenario(&CRASH.replace("14s", "4s"));
-    let alone = play(&scenario, 1, None, &mut |_| ()).0.result;
+    let alone = run(&scenario, 1);
     assert_eq!(recorded(&scenario, LIMIT).0.trace_hash, format!("{:016x}", alone.trace_hash));
 }
 
@@ -70,7 +71,7 @@ fn roles_logs_and_elections_tell_how_a_leader_was_replaced() {
         assert!(logs.iter().all(|(_, _, last, agreed)| last >= agreed));
         assert!(logs.len() > 30 && logs.len() < 250, "{}", logs.len());
     }
-    let down = |it: &&uwasa_sim::metrics::servers::Role| it.state == State::Down;
+    let down = |it: &&Role| it.state == State::Down;
     let gone: Vec<_> = servers.roles.iter().filter(down).map(|it| (it.server, it.from)).collect();
     assert_eq!(gone, [(leader, 5 * SECOND)]);
     let leads = leaders::of(&servers, document.duration, None);

@@ -5,16 +5,15 @@ use std::path::Path;
 
 use rayon::prelude::*;
 use uwasa_catalog::mutant::Mutant;
-use uwasa_sim::capsule::{Capsule, size};
-use uwasa_sim::check::Standing;
-use uwasa_sim::scenario::{Scenario, ServerMutant, load, parse};
-use uwasa_sim::shrink::{Limits, shrink};
-use uwasa_sim::swarm::document::Document;
-use uwasa_sim::swarm::trial::run_text;
-use uwasa_sim::swarm::{Bounds, generate};
-use uwasa_sim::world;
+use uwasa_sim_commands::search::capsule::{Capsule, size};
+use uwasa_sim_commands::search::shrink::Limits;
+use uwasa_sim_commands::search::swarm::document::Document;
+use uwasa_sim_commands::search::swarm::{Bounds, generate};
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_scenario::{ServerMutant, Spec};
 use uwasa_testkit::campaign;
 
+use crate::harness::{load, run, run_text, shrink};
 use crate::worlds::capsule;
 
 /// Seeds in which a bug must be found: who leads is drawn.
@@ -34,16 +33,17 @@ const fn case(mutant: ServerMutant) -> (&'static str, u64) {
     }
 }
 
-fn scenario(name: &str, sets: &[String]) -> Scenario {
+fn scenario(name: &str, sets: &[String]) -> Spec {
     let file =
         Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/mutants/servers/{name}.toml"));
     load(&file, sets).unwrap_or_else(|errors| panic!("{}", errors.messages.join("\n")))
 }
 
 /// With the bug in it.
-fn mutated(name: &str) -> Scenario {
-    let plain = scenario(name, &[]).servers().expect("it has servers");
-    let sets = if scenario(name, &[]).text.contains("servers = {") {
+fn mutated(name: &str) -> Spec {
+    let spec = scenario(name, &[]);
+    let plain = spec.root().servers().expect("it has servers");
+    let sets = if spec.root().text.contains("servers = {") {
         vec![format!("servers.mutant={name}")]
     } else {
         vec![format!("servers={{ count = {}, mutant = \"{name}\" }}", plain.count)]
@@ -51,8 +51,8 @@ fn mutated(name: &str) -> Scenario {
     scenario(name, &sets)
 }
 
-fn breaks(scenario: &Scenario, seed: u64) -> Vec<&'static str> {
-    let result = world::run(scenario, seed, &mut |_| ());
+fn breaks(scenario: &Spec, seed: u64) -> Vec<&'static str> {
+    let result = run(scenario, seed);
     let failed = result.invariants.iter().filter(|it| it.standing == Standing::Fail);
     failed.map(|it| it.name).collect()
 }
@@ -61,8 +61,8 @@ fn breaks(scenario: &Scenario, seed: u64) -> Vec<&'static str> {
 fn every_bug_of_servers_is_found_by_its_checker_in_a_small_world() {
     for (mutant, name) in ServerMutant::ALL {
         let scenario = mutated(name);
-        let servers = scenario.servers().map_or(0, |servers| servers.count);
-        assert!(servers <= 3 && scenario.faults.len() <= 3, "{name} is small");
+        let servers = scenario.root().servers().map_or(0, |servers| servers.count);
+        assert!(servers <= 3 && scenario.root().faults.len() <= 3, "{name} is small");
         let (checker, seed) = case(mutant);
         campaign::pinned(name, seed, 1..=SEEDS, |seed| {
             breaks(&scenario, seed).contains(&checker).then_some(())
@@ -109,10 +109,10 @@ fn the_swarm_finds_every_bug_of_servers_and_it_becomes_small() {
         if !campaign::is_on() {
             return None;
         }
-        let small = shrink(&capsule, Limits { runs: RUNS }, &mut |_| ()).expect("it breaks");
+        let small = shrink(&capsule, Limits { runs: RUNS }).expect("it breaks");
         let (_, faults, _) = size(&small.scenario).expect("the parser takes it");
-        let parsed = parse(&small.scenario, Path::new("small.toml"), &[]).expect("as before");
-        let servers = parsed.servers().map_or(0, |servers| servers.count);
+        let parsed = Spec::parse(&small.scenario, Path::new("small.toml"), &[]).expect("as before");
+        let servers = parsed.root().servers().map_or(0, |servers| servers.count);
         eprintln!("{name}: seed {}, {servers} servers, {faults} faults", capsule.seed);
         let mut fixed = Document::parse(&small.scenario).expect("valid TOML");
         fixed.0["servers"].as_table_mut().expect("a table").remove("mutant");

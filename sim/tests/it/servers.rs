@@ -3,24 +3,26 @@
 
 use std::path::Path;
 
-use uwasa_sim::check::Standing;
-use uwasa_sim::metrics::{SeedResult, Writes};
-use uwasa_sim::scenario::{Scenario, load, parse};
-use uwasa_sim::world::{Recorded, play};
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::{SeedResult, Writes};
+use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
+
+use crate::harness::{load, run, run_pool};
 
 const SECOND: u64 = 1_000_000_000;
 /// Those of the library that are about servers.
 const SCENARIOS: [&str; 5] =
     ["three-servers", "five-servers-jepsen", "split-brain", "lock-holder-dies", "rolling-upgrade"];
 
-fn scenario(text: &str) -> Scenario {
+fn scenario(text: &str) -> Spec {
     let text = format!("title = \"t\"\n{text}");
-    parse(&text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
+    Spec::parse(&text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
-fn go(scenario: &Scenario, seed: u64) -> (SeedResult, Writes) {
-    let (Recorded { result, .. }, writes) = play(scenario, seed, None, &mut |_| ());
+fn go(scenario: &Spec, seed: u64) -> (SeedResult, Writes) {
+    let PoolRun { result, writes, .. } = run_pool(scenario, seed);
     (result, writes.expect("it has servers"))
 }
 
@@ -47,7 +49,8 @@ fn the_library_with_servers_breaks_nothing_and_puts_everything_to_the_test() {
         assert!(missed.is_none(), "{name}: {missed:?}");
         assert_eq!(standing(&result, "one_leader"), Standing::Pass, "{name}");
         if name == "five-servers-jepsen" {
-            for invariant in uwasa_sim::scenario::SERVER_INVARIANTS {
+            for invariant in ["one_leader", "acknowledged", "linearizable", "one_holder", "indexes"]
+            {
                 assert_eq!(standing(&result, invariant), Standing::Pass, "{invariant}");
             }
             assert!(writes.acknowledged > 1_000 && writes.reads > 1_000, "{writes:?}");
@@ -58,7 +61,7 @@ fn the_library_with_servers_breaks_nothing_and_puts_everything_to_the_test() {
 #[test]
 fn the_same_seed_gives_the_same_run_and_servers_leave_gossip_as_it_was() {
     let text = "nodes = 4\nduration = \"9s\"\n[[fault]]\nat = \"4s\"\ncrash = [\"host1\"]\n";
-    let alone = play(&scenario(text), 1, None, &mut |_| ()).0.result;
+    let alone = run(&scenario(text), 1);
     let text = format!("servers = 3\n{text}[[work]]\nat = \"1s\"\nput = \"a\"\n");
     let servers = scenario(&text);
     let (first, again) = (go(&servers, 1), go(&servers, 1));
@@ -160,7 +163,7 @@ fn a_disk_that_stands_still_holds_up_whatever_must_be_synced() {
 fn wrong_servers_are_explained() {
     let text = "title = \"t\"\nnodes = 3\nduration = \"20s\"\nservers = 5\n";
     let said = |text: &str| {
-        let errors = parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong");
+        let errors = Spec::parse(text, Path::new("x.toml"), &[]).expect_err("it is wrong");
         errors.messages.join("\n")
     };
     assert_eq!(

@@ -1,17 +1,16 @@
 //! Random scenarios: the parser takes each, the shipped core breaks none, and what breaks becomes small.
 
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
 
-use uwasa_sim::capsule::{Capsule, size};
-use uwasa_sim::scenario::parse;
-use uwasa_sim::shrink::{Limits, shrink};
-use uwasa_sim::swarm::campaign::{Campaign, Limit};
-use uwasa_sim::swarm::document::Document;
-use uwasa_sim::swarm::trial::{Failure, run_text};
-use uwasa_sim::swarm::{Bounds, Generated, generate, generate_cluster};
+use uwasa_sim_commands::search::capsule::{Capsule, size};
+use uwasa_sim_commands::search::shrink::Limits;
+use uwasa_sim_commands::search::swarm::document::Document;
+use uwasa_sim_commands::search::swarm::trial::Failure;
+use uwasa_sim_commands::search::swarm::{Bounds, Generated, generate, generate_cluster};
+use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
 
+use crate::harness::{run_text, shrink, swarm};
 use crate::worlds::capsule;
 
 #[test]
@@ -21,7 +20,7 @@ fn the_parser_takes_every_generated_scenario() {
         for seed in seeds.step_by(campaign::size(20, 1)) {
             let generated = generate(seed, &bounds);
             let text = generated.document.render();
-            let read = parse(&text, Path::new("swarm.toml"), &[]);
+            let read = Spec::parse(&text, Path::new("swarm.toml"), &[]);
             let problems = read.err().map(|errors| errors.to_string());
             assert_eq!(problems, None, "seed {seed}:\n{text}");
             assert_eq!(Document::parse(&text), Ok(generated.document), "seed {seed}");
@@ -51,17 +50,13 @@ fn every_kind_of_action_comes_up() {
 #[test]
 #[ignore = "runs in `cargo campaigns`"]
 fn the_shipped_core_breaks_nothing_and_everything_is_put_to_the_test() {
-    let campaign =
-        Campaign { seed: 1, limit: Limit::Count(64), keep_going: true, bounds: Bounds::default() };
-    let outcome = campaign.run(&mut |_| ()).expect("valid scenarios");
+    let outcome = swarm(64, generate);
     let broken: Vec<_> =
         outcome.broken.iter().map(|it| (it.generated.seed, &it.trial.failures)).collect();
     assert!(broken.is_empty(), "{broken:?}");
     assert_eq!(outcome.tally.scenarios, 64);
     // Only the scenarios about servers have readers of views.
-    let servers = Campaign { limit: Limit::Count(8), ..campaign }
-        .run_with(generate_cluster, &AtomicBool::new(false), &mut |_| ())
-        .expect("valid scenarios");
+    let servers = swarm(8, generate_cluster);
     assert!(servers.broken.is_empty() && servers.tally.invariants["views"].exercised > 0);
     let never =
         outcome.tally.invariants.iter().filter(|(name, it)| it.exercised == 0 && *name != "views");
@@ -78,7 +73,7 @@ fn the_swarm_finds_and_shrinks_retired_seed_reused() {
         capsule(&reused?, "clusters_apart")
     });
     if campaign::is_on() {
-        let small = shrink(&capsule, Limits { runs: 100 }, &mut |_| ()).expect("it fails again");
+        let small = shrink(&capsule, Limits { runs: 100 }).expect("it fails again");
         let (nodes, faults, _) = size(&small.scenario).expect("a valid scenario");
         assert!(nodes <= 5 && faults <= 2, "{}", small.scenario);
     }
@@ -97,9 +92,7 @@ fn a_run_goes_on_while_a_checker_waits() {
         run_text(&it.document.render(), it.seed, "detection").expect("a valid scenario").failures
     };
     assert_eq!(failures(&short(1, &bounds)), []);
-    let outcome = Campaign { seed: 1, limit: Limit::Count(1), keep_going: true, bounds }
-        .run_with(short, &AtomicBool::new(false), &mut |_| ())
-        .expect("a valid scenario");
+    let outcome = swarm(1, short);
     let broken = &outcome.broken[0];
     assert!(broken.trial.failure("detection").is_some());
     assert_eq!(failures(&broken.generated), broken.trial.failures);
@@ -109,8 +102,8 @@ fn a_run_goes_on_while_a_checker_waits() {
 fn a_capsule_of_a_run_that_breaks_nothing_is_not_shrunk() {
     let text = "title = \"T\"\nduration = \"5s\"\nnodes = 3\n";
     let failure = Failure { invariant: "incarnation".into(), at: 0, text: String::new() };
-    let capsule = Capsule::new(text, 1, None, &failure);
-    assert!(shrink(&capsule, Limits::default(), &mut |_| ()).is_err());
+    let capsule = Capsule::new(text, 1, None, &failure, "unknown");
+    assert!(shrink(&capsule, Limits::default()).is_err());
 }
 
 #[test]

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
 
-use uwasa_sim::capsule::Capsule;
-use uwasa_sim::scenario::{CLUSTER_INVARIANTS, SERVER_INVARIANTS, parse};
-use uwasa_sim::swarm::campaign::{Campaign, Limit};
-use uwasa_sim::swarm::trial::run_text;
-use uwasa_sim::swarm::{Bounds, generate_cluster};
+use uwasa_sim_commands::search::capsule::Capsule;
+use uwasa_sim_commands::search::swarm::{Bounds, generate_cluster};
+use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
+
+use crate::harness::{run_text, swarm};
 
 #[test]
 fn the_parser_takes_every_scenario_and_each_has_servers() {
@@ -17,10 +16,10 @@ fn the_parser_takes_every_scenario_and_each_has_servers() {
         let bounds = Bounds { nodes: nodes.clone(), ..Bounds::default() };
         for seed in seeds.step_by(campaign::size(20, 1)) {
             let text = generate_cluster(seed, &bounds).document.render();
-            let scenario = parse(&text, Path::new("swarm.toml"), &[])
+            let scenario = Spec::parse(&text, Path::new("swarm.toml"), &[])
                 .unwrap_or_else(|errors| panic!("seed {seed}: {errors}\n{text}"));
             assert!(text.contains("\nservers = {"), "seed {seed}:\n{text}");
-            assert!(nodes.contains(&scenario.members_len()), "seed {seed}:\n{text}");
+            assert!(nodes.contains(&scenario.root().members_len()), "seed {seed}:\n{text}");
         }
     }
 }
@@ -40,15 +39,23 @@ fn every_fault_operation_and_client_of_clusters_comes_up() {
 #[test]
 #[ignore = "runs in `cargo campaigns`"]
 fn the_shipped_agent_breaks_nothing_and_every_server_invariant_is_put_to_the_test() {
-    let campaign =
-        Campaign { seed: 1, limit: Limit::Count(32), keep_going: true, bounds: Bounds::default() };
-    let outcome = campaign.run_with(generate_cluster, &AtomicBool::new(false), &mut |_| ());
-    let outcome = outcome.expect("valid scenarios");
+    let outcome = swarm(32, generate_cluster);
     let broken: Vec<_> =
         outcome.broken.iter().map(|it| (it.generated.seed, &it.trial.failures)).collect();
     assert!(broken.is_empty(), "{broken:?}");
-    for name in SERVER_INVARIANTS.iter().chain(CLUSTER_INVARIANTS) {
-        assert!(outcome.tally.invariants[*name].pass > 0, "no scenario puts {name} to the test");
+    for name in [
+        "one_leader",
+        "acknowledged",
+        "linearizable",
+        "one_holder",
+        "indexes",
+        "replicas_equal",
+        "blocking_queries",
+        "catalog_converges",
+        "progress",
+        "restarts",
+    ] {
+        assert!(outcome.tally.invariants[name].pass > 0, "no scenario puts {name} to the test");
     }
 }
 

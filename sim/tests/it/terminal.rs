@@ -196,11 +196,12 @@ fn a_capsule_has_the_faults_that_its_seed_has_drawn() {
 }
 
 #[test]
-fn the_released_simulation_draws_the_faults_of_its_seed() {
-    use uwasa_sim::run::{Options, Simulation, run};
+fn a_stepwise_simulation_draws_the_faults_of_its_seed() {
+    use uwasa_sim_engine::run::{Options, Simulation, run};
     let spec =
         uwasa_sim_scenario::Spec::of(&format!("title = 't'\ndraw_per_seed = true\n{PAUSES}"));
-    let mut stepwise = Simulation::new(&spec, 2, &Options::unchecked());
+    let drawn = spec.for_seed(2);
+    let mut stepwise = Simulation::new(&drawn, 2, &Options::unchecked());
     stepwise.run_until(spec.root().duration);
     let whole = run(&spec, 2, &Options::unchecked());
     assert_eq!(stepwise.totals().datagrams_sent, whole.root().result.totals.datagrams_sent);

@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use rayon::prelude::*;
-use uwasa_sim::scenario::parse;
-use uwasa_sim::swarm::trial::{Trial, run_text};
-use uwasa_sim::swarm::{Bounds, generate_any};
+use uwasa_sim_commands::search::swarm::trial::Trial;
+use uwasa_sim_commands::search::swarm::{Bounds, generate_any};
+use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
+
+use crate::harness::run_text;
 
 fn text(servers: &str, faults: &str, work: &str) -> String {
     format!(
@@ -76,7 +78,7 @@ fn mistakes_name_their_remedy() {
         (r#"hang_disk = "host1", when = "election""#, "faults of hosts"),
     ] {
         let text = text("", &format!("{{ at = \"5s\", {fault} }}"), "");
-        let errors = parse(&text, Path::new("t.toml"), &[]).expect_err(fault).to_string();
+        let errors = Spec::parse(&text, Path::new("t.toml"), &[]).expect_err(fault).to_string();
         assert!(errors.contains(remedy), "{errors}");
     }
 }

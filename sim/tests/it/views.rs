@@ -1,8 +1,9 @@
 //! Views: their planted bugs, and discovery without servers.
 
-use uwasa_sim::swarm::trial::run_text;
-use uwasa_sim::swarm::{Bounds, generate};
+use uwasa_sim_commands::search::swarm::{Bounds, generate};
 use uwasa_testkit::campaign;
+
+use crate::harness::run_text;
 
 const OUTAGE: &str = r#"title = "An instance dies after all servers"
 nodes = 6

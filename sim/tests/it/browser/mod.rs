@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 
 use page::Page;
 use serde_json::json;
-use uwasa_sim::history::{Document, History, LIMIT};
-use uwasa_sim::metrics::SeedResult;
-use uwasa_sim::outcome::{Outcome, Timing, WriteFigures};
-use uwasa_sim::scenario::{Scenario, load, parse};
-use uwasa_sim::why::Why;
-use uwasa_sim::{report, world};
+use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_engine::results::history::{Document, LIMIT};
+use uwasa_sim_engine::results::outcome::Timing;
+use uwasa_sim_report::save_pool;
+use uwasa_sim_report::why::Why;
+use uwasa_sim_scenario::Spec;
+
+use crate::harness::{load, record};
 
 const FIVE: &str = r#"
 title = "Five nodes"
@@ -44,26 +46,20 @@ at = "1s"
 crash = ["host7"]
 "#;
 
-fn written(name: &str, scenario: &Scenario) -> (PathBuf, Document) {
-    let history = History::new(scenario, LIMIT);
-    let (recorded, writes) = world::play(scenario, 1, Some(history), &mut |_| {});
-    let document = recorded.history.expect("a history was asked for");
-    let results: [SeedResult; 1] = [recorded.result];
-    let writes = WriteFigures::of(writes.into_iter().collect());
-    let timing = Timing::new(std::time::Duration::from_secs(1), scenario.duration, 1, 1);
-    let outcome = Outcome::judge(scenario, &results, timing);
+fn written(name: &str, scenario: &Spec) -> (PathBuf, Document) {
+    let run = record(scenario, 1, LIMIT);
+    let document = run.history.clone().expect("a history was asked for");
+    let timing = Timing::new(std::time::Duration::from_secs(1), scenario.root().duration, 1, 1);
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("page-{name}"));
-    let judged = (&outcome, None, writes.as_ref());
-    report::write_with_servers(scenario, &results, judged, Some(&document), &out)
-        .expect("a report");
+    save_pool(&PoolSummary::new(scenario.root(), vec![run], &timing), &[], &out).expect("a report");
     (out.join("report.html"), document)
 }
 
-fn in_memory(text: &str) -> Scenario {
-    parse(text, Path::new("scenarios/test.toml"), &[]).expect("a scenario")
+fn in_memory(text: &str) -> Spec {
+    Spec::parse(text, Path::new("scenarios/test.toml"), &[]).expect("a scenario")
 }
 
-fn from_library(name: &str) -> Scenario {
+fn from_library(name: &str) -> Spec {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios").join(name);
     load(&file, &[]).expect("a scenario of the library")
 }
@@ -223,14 +219,14 @@ fn is_printed_whole(browser: &mut Page) {
     browser.call("Emulation.setEmulatedMedia", json!({ "media": "" }));
 }
 
-fn check(name: &str, scenario: &Scenario) {
+fn check(name: &str, scenario: &Spec) {
     let Some(mut browser) = Page::start() else { return };
     let (page, document) = written(name, scenario);
     let bytes = std::fs::metadata(&page).expect("a page").len();
     assert!(bytes < 10_000_000, "{name}: the page has {bytes} bytes");
     browser.open(&page);
     fits_the_first_screen(&mut browser, name);
-    if scenario.servers().is_some() {
+    if scenario.has_servers() {
         shows_each_picture_of_servers(&mut browser, name);
     }
     is_printed_whole(&mut browser);

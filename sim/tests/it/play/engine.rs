@@ -1,9 +1,15 @@
 //! The requests of the page, without a browser.
 
 use serde_json::{Value, json};
-use uwasa_sim::play::Player;
+use uwasa_sim_library::LIBRARY;
+use uwasa_sim_play::Player;
+use uwasa_sim_servers::ServerPlugin;
 
 const SMALL: &str = "title = 't'\nnodes = 5 # few\nduration = '6s'\n";
+
+fn new_player() -> Player {
+    Player::new(&LIBRARY, &ServerPlugin, None)
+}
 
 fn ask(player: &mut Player, request: &Value) -> Value {
     serde_json::from_str(&player.answer(request.to_string().as_bytes())).expect("JSON")
@@ -21,7 +27,7 @@ fn advance(player: &mut Player, job: &str, steps: u32) -> Value {
 }
 
 fn play(text: &str, edits: &Value, steps: u32) -> Value {
-    let player = &mut Player::default();
+    let player = &mut new_player();
     assert_eq!(open(player, "a", text, edits)["error"], Value::Null);
     loop {
         let news = advance(player, "a", steps);
@@ -87,14 +93,14 @@ fn edits_keep_comments_and_the_form_of_lists() {
             "[[fault]] # later\nat = '4s'\npartition = 'host2'\n\n[[fault]]\nat = '3s'\ncrash = 'host1'\n",
         ),
     ] {
-        let answer = open(&mut Player::default(), "a", &format!("{SMALL}{before}"), &edits);
+        let answer = open(&mut new_player(), "a", &format!("{SMALL}{before}"), &edits);
         assert_eq!(answer["text"], SMALL.replace('5', "6") + after, "{answer}");
     }
 }
 
 #[test]
 fn the_library_opens_except_for_its_largest_worlds() {
-    let (player, mut refused) = (&mut Player::default(), Vec::new());
+    let (player, mut refused) = (&mut new_player(), Vec::new());
     let hello = ask(player, &json!({"op": "hello"}));
     for entry in hello["library"].as_array().unwrap() {
         // A plot has the same limits as a run, and builds no world yet.
@@ -109,7 +115,7 @@ fn the_library_opens_except_for_its_largest_worlds() {
 
 #[test]
 fn a_world_that_is_too_large_is_refused_and_the_run_stays() {
-    let player = &mut Player::default();
+    let player = &mut new_player();
     open(player, "a", SMALL, &json!([]));
     let two = "servers = 1\ndatacenter = [{ name = 'a' }, { name = 'b' }]";
     for (text, expected) in [
@@ -144,14 +150,14 @@ fn a_world_that_is_too_large_is_refused_and_the_run_stays() {
 fn a_flood_of_problems_is_cut_short() {
     let faults = "{ at = '1s', crash = '*' },".repeat(20);
     let text = format!("{}fault = [{faults}]", SMALL.replace('5', "2000"));
-    let answer = open(&mut Player::default(), "a", &text, &json!([]));
+    let answer = open(&mut new_player(), "a", &text, &json!([]));
     let last = answer["error"].as_str().unwrap().lines().nth(1_000).unwrap();
     assert!(last.ends_with("only the first 1000 problems are shown"), "{last}");
 }
 
 #[test]
 fn tabs_have_their_own_runs_and_the_idlest_is_dropped() {
-    let player = &mut Player::default();
+    let player = &mut new_player();
     for tab in 0..17 {
         open(player, &tab.to_string(), SMALL, &json!([]));
         assert_eq!(advance(player, "0", 50_000)["horizon"], 6_000_000);
@@ -164,7 +170,7 @@ fn tabs_have_their_own_runs_and_the_idlest_is_dropped() {
 fn the_inputs_of_the_wan_pool_show_the_link_between_datacenters() {
     let more =
         "servers = 1\ndatacenter = [{ name = 'a' }, { name = 'b' }]\nwan.network.latency = '200ms'";
-    let answer = open(&mut Player::default(), "a", &format!("{SMALL}{more}"), &json!([]));
+    let answer = open(&mut new_player(), "a", &format!("{SMALL}{more}"), &json!([]));
     let wan = answer["pools"].as_array().unwrap().iter().find(|it| it["isWan"] == true);
     assert_eq!(wan.unwrap()["latency"], 200_000);
 }
@@ -174,13 +180,13 @@ fn healing_keeps_the_comments_of_the_key_that_it_replaces() {
     let text =
         format!("{SMALL}[[fault]]\nat = '1s'\npartition = 'host2'\n# why\nfor = '4s' # long\n");
     let edits = json!([{"path": ["fault"], "end": ["partition"], "at": "2s"}]);
-    let answer = open(&mut Player::default(), "a", &text, &edits);
+    let answer = open(&mut new_player(), "a", &text, &edits);
     assert_eq!(answer["text"], text.replace("for = '4s'", "until = \"2s\""));
 }
 
 #[test]
 fn a_refused_change_and_an_unknown_node_are_named() {
-    let player = &mut Player::default();
+    let player = &mut new_player();
     let answer = open(player, "a", SMALL, &json!([{"path": ["nodes"], "set": "0"}]));
     assert!(answer["error"].to_string().contains("was not applied"), "{answer}");
     open(player, "a", SMALL, &json!([]));
@@ -192,7 +198,7 @@ fn a_refused_change_and_an_unknown_node_are_named() {
 fn an_inquiry_gives_the_answers_of_the_whole_history() {
     let text = "title = 't'\nnodes = 6\nduration = '30s'\nnetwork = { loss = 0.2 }\n\
                 fault = [{ at = '1s', partition = [0.5, 0.5] }, { at = '9s', crash = 'host2' }]";
-    let player = &mut Player::default();
+    let player = &mut new_player();
     open(player, "run", text, &json!([]));
     assert!(advance(player, "run", 50_000)["result"].is_object());
     for (observer, subject) in [(0, 1), (0, 4), (5, 1), (3, 2)] {
@@ -211,7 +217,7 @@ fn an_inquiry_gives_the_answers_of_the_whole_history() {
 fn omitted_first_contacts_call_for_an_inquiry() {
     let text = "title = 't'\nnodes = 600\nduration = '2s'\nstart = { kind = 'cold', stagger = '1s' }\n\
                 config = { compression = false }";
-    let player = &mut Player::default();
+    let player = &mut new_player();
     assert_eq!(open(player, "a", text, &json!([]))["error"], Value::Null);
     while advance(player, "a", 50_000)["result"].is_null() {}
     let why =
