@@ -7,7 +7,6 @@
 pub mod agent;
 mod answer;
 mod cli;
-mod compat;
 #[doc(hidden)]
 pub mod config;
 #[doc(hidden)]
@@ -44,9 +43,6 @@ use std::process::ExitCode;
 pub use uwasa_driver::task;
 #[doc(hidden)]
 pub use uwasa_driver::{driver, event, filter};
-
-#[doc(hidden)]
-pub use crate::compat::life;
 
 /// The whole program: reads the command line and runs it.
 #[must_use]

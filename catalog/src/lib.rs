@@ -28,7 +28,6 @@ pub mod agent;
 pub mod api;
 #[doc(hidden)]
 pub mod auto_encrypt;
-mod compat;
 pub mod dns;
 #[doc(hidden)]
 pub mod egress;
@@ -58,6 +57,3 @@ pub mod server;
 pub mod storage;
 pub mod store;
 pub mod syntax;
-
-#[doc(hidden)]
-pub use crate::compat::consensus;

@@ -6,10 +6,10 @@ use uwasa_sim_real::Runner;
 use uwasa_sim_servers::{AgentFiles, ServerPlugin};
 
 #[cfg(not(feature = "mutants"))]
-pub(crate) const COMMIT: &str = uwasa_commit::commit!();
-/// The released `capsule::COMMIT` keeps the commit in this library. Its tests are not to be rebuilt after every commit.
+const COMMIT: &str = uwasa_commit::commit!();
+/// Tests are built with `mutants`. They do without the commit, so that they are not rebuilt after each one.
 #[cfg(feature = "mutants")]
-pub(crate) const COMMIT: &str = match option_env!("UWASA_COMMIT") {
+const COMMIT: &str = match option_env!("UWASA_COMMIT") {
     Some(commit) => commit,
     None => "unknown",
 };

@@ -39,9 +39,6 @@ pub use recursion::Verdict;
 pub(crate) use route::Route;
 use size::Budget;
 
-#[doc(hidden)]
-pub use crate::compat::{Came, Outside, answer, answer_from, needs_tables};
-
 /// The largest TTL, in seconds (RFC 2181, section 8).
 const TTL_MAX: u32 = i32::MAX.unsigned_abs();
 

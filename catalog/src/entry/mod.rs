@@ -49,9 +49,6 @@ pub use servers::{Membership, Peer, ServerChange, ServerId};
 pub use session::{Behavior, Session};
 pub use uwasa_server_types::AutopilotConfig;
 
-#[doc(hidden)]
-pub use crate::compat::Servers;
-
 /// The format version, which is the first byte of an encoded entry.
 pub(crate) const FORMAT: u8 = 1;
 

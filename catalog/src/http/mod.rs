@@ -49,8 +49,6 @@ use uwasa_core::time::Instant;
 pub use crate::api::shape::{CoordShape, CoordinateShape};
 use crate::api::{self, Mutation, Operation, Operator};
 pub use crate::api::{Consistency, QueryMeta, RequestContext, Wait};
-#[doc(hidden)]
-pub use crate::compat::cache;
 use crate::local::Local;
 #[doc(hidden)]
 pub use accept::negotiated;
@@ -65,11 +63,6 @@ pub use route::{metric_name, route_of, routes};
 use target::Params;
 pub use tenancy::foreign_tenancy;
 pub use token::{TokenKind, tokens};
-
-#[doc(hidden)]
-pub use crate::compat::{
-    Facts, Fresh, Plan, Program, Read, Write, execute_query, figure, plan, renewed,
-};
 
 /// No listener takes a longer request target.
 #[doc(hidden)]

@@ -46,9 +46,6 @@ pub use state::Source;
 use state::{LocalCheck, MAINTENANCE, nanos, worst};
 use table::CheckTable;
 
-#[doc(hidden)]
-pub use crate::compat::{Definition, Run, Wanted, Way};
-
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct LocalService {
     /// With `enable_tag_override`, its tags are those last seen in the catalog.

@@ -43,9 +43,6 @@ pub(crate) use replay::Replay;
 use ticker::Ticker;
 pub(crate) use vote::read as vote;
 
-#[doc(hidden)]
-pub use crate::compat::{Damage, Past, Place};
-
 /// The payload of a log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Content {

@@ -15,9 +15,6 @@ use uwasa_core::time::{Instant, SECOND};
 use super::ClusterId;
 use crate::entry::{Membership, Peer, ServerId};
 
-#[doc(hidden)]
-pub use crate::compat::{Founding, Word};
-
 /// Least time between two rounds of promise messages.
 const RETRY_INTERVAL: u64 = SECOND / 2;
 /// How many abandoned plans are remembered, so that delayed messages about them have no effect.

@@ -44,9 +44,6 @@ use session_ttl::SessionTimers;
 use snapshot::{CatchUp, IncomingSnapshot, OutgoingSnapshot};
 use status::Contacts;
 
-#[doc(hidden)]
-pub use crate::compat::{Known, Moment, founding};
-
 /// Sending this many keys in a snapshot costs about as much as replicating one log entry.
 const KEYS_PER_ENTRY: usize = 4;
 
@@ -149,7 +146,7 @@ impl Replica {
         &self.store
     }
 
-    /// The state store, for [`Store::take_changes`].
+    /// The state store, for [`Store::take_changed`].
     pub fn store_mut(&mut self) -> &mut Store {
         &mut self.store
     }

@@ -18,7 +18,7 @@ use crate::rpc::Hello;
 use crate::storage::history::Retention;
 use crate::storage::{Compaction, Done, Job};
 use crate::store::restore::Step;
-use crate::store::{Snapshot, Store, Topic, Watched};
+use crate::store::{Snapshot, Store, Watched};
 
 /// The settings of a server.
 #[derive(Clone, Debug)]
@@ -171,16 +171,13 @@ pub enum Output {
     Hello(Hello),
     /// The new state, with the topics that have changed. It precedes the answers that depend on it, so that a client reads
     /// its own write.
-    Publish(Arc<View>, Vec<Topic>),
+    Update(Arc<View>, Vec<Watched>),
     /// Answers a request.
     Answer(AskId, Result<Answer, Failed>),
     /// Runs a job, whose result comes back as [`Input::Disk`].
     Disk(Job),
     /// On the leader: a session has ended.
     SessionEnded(Uuid, SessionEnd),
-    /// What [`Server::take_effects`](super::Server::take_effects) gives in place of [`Self::Publish`].
-    #[doc(hidden)]
-    Update(Arc<View>, Vec<Watched>),
 }
 
 /// What a server shows to its readers. It is immutable, so they never wait for Raft.

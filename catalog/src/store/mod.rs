@@ -72,9 +72,6 @@ pub(crate) use transaction::Rollback;
 pub(crate) use version::Version;
 pub use watchers::Watchers;
 
-#[doc(hidden)]
-pub use crate::compat::{Image, Pieces, Refusal};
-
 /// The KV flags with which Consul's clients mark the keys of a semaphore.
 pub(crate) const SEMAPHORE_FLAGS: u64 = 16_210_313_421_097_356_768;
 

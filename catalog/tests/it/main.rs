@@ -6,7 +6,6 @@
     reason = "a test may panic on an unexpected value"
 )]
 
-mod compat;
 mod history;
 mod log_format;
 mod old_wal;

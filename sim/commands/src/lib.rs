@@ -12,7 +12,6 @@
 
 #[cfg(not(target_arch = "wasm32"))]
 pub mod cli;
-pub mod compat;
 pub mod program;
 pub mod search;
 pub mod study;

@@ -10,7 +10,6 @@
 
 pub mod check;
 pub(crate) mod clock;
-mod compat;
 pub mod digest;
 pub mod fact;
 pub mod net;

@@ -122,7 +122,7 @@ pub fn over_seeds(pool: &PoolSummary<'_>) -> impl Serialize {
         last_fault_s [if last_fault.is_some()]: last_fault,
         #[serde(flatten)]
         rest: Statistics(pool, walk(&[RECOVERY])),
-        cluster_size [if pool.cluster_size.is_some()]: &pool.cluster_size,
+        cluster_size: &pool.cluster_size,
         #[serde(flatten)]
         writes: &pool.writes,
     }

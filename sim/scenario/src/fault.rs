@@ -20,8 +20,8 @@ use crate::Nanos;
 use keys::{Block, KEYS, Key};
 
 pub use degrade::{Burst, Degradation};
+pub(super) use keys::wall_offset;
 pub use keys::{Variant, Variants};
-pub(super) use keys::{variant_keys, wall_offset};
 pub(super) use kind::last_fault;
 pub use kind::{Cycle, Effect, Fault, FaultKind, Nature, OnDisk};
 pub use network::Transport;

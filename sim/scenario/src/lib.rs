@@ -10,7 +10,6 @@
 )]
 
 mod arrivals;
-mod compat;
 pub mod config_files;
 mod document;
 mod draws;

@@ -25,11 +25,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use uwasa_core::collections::Order as _;
 use uwasa_server_types::{AutopilotConfig, Mutant};
 
-use super::federation::{self, Part};
-use super::problem::Problems;
 use super::select::Names;
-use super::{Source, document, fault};
-use crate::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec, Scenario};
+use crate::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec};
 
 pub use acl::AclPlan;
 pub(super) use actions::FAULTS;
@@ -344,50 +341,6 @@ impl<'a> Around<'a> {
 
     fn region(&self, node: NodeIndex) -> u16 {
         self.specs.get(node as usize).map_or(0, |spec| spec.region)
-    }
-}
-
-impl Source<'_> {
-    /// Reads only the servers and the variants of faults, for the hosts and the duration of a scenario that a program has built or changed.
-    pub(crate) fn extensions_of(
-        self,
-        scenario: &Scenario,
-        datacenter: Option<usize>,
-    ) -> Option<(Option<Servers>, fault::Variants)> {
-        // Faults can have many phases, and matter here only if they name roles or have variants.
-        let mut words =
-            Role::ALL.iter().map(|(_, name)| *name).chain(fault::variant_keys()).chain(["when"]);
-        let needs_faults = words.any(|word| scenario.text.contains(word));
-        if !needs_faults && !scenario.text.contains("servers") {
-            return None;
-        }
-        let mut problems = Problems::new(self.file, self.sets);
-        let root = document::read_with(self.text, self.sets, &mut problems)?;
-        let part = match datacenter {
-            Some(index) => federation::datacenter(&root, index, &mut problems)?,
-            None if federation::is_federation(&root) => return None,
-            None => Part::whole(root),
-        };
-        let mut names = Names::new(&scenario.nodes, true);
-        names.add_regions(&scenario.network.regions, &scenario.nodes);
-        let mut table = part.field().table("a table", &mut problems)?;
-        let (duration, chance) = (Some(scenario.duration), &crate::draws::Chance::default());
-        let (faults, variants) = if needs_faults {
-            fault::read(&mut table, duration, &names, Vec::new(), chance, &mut problems)
-        } else {
-            Default::default()
-        };
-        let federation = part.federation.as_ref();
-        let servers = read(
-            &mut table,
-            duration,
-            &names,
-            &scenario.nodes,
-            (&faults, chance),
-            federation,
-            &mut problems,
-        );
-        problems.is_empty().then_some((servers, variants))
     }
 }
 

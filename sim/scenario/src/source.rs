@@ -11,9 +11,9 @@ pub struct Source<'a> {
 }
 
 impl Source<'_> {
-    pub(crate) const DATACENTER: &'static str = "# this part of the run is datacenter[";
-    pub(crate) const SET: &'static str = "# changed on the command line: --set ";
-    pub(crate) const CONTINUED: &'static str = "# continued: ";
+    const DATACENTER: &'static str = "# this part of the run is datacenter[";
+    const SET: &'static str = "# changed on the command line: --set ";
+    const CONTINUED: &'static str = "# continued: ";
 
     /// The file, below comments that name the datacenter and the `--set` values.
     pub(super) fn listing(self, datacenter: Option<usize>) -> String {

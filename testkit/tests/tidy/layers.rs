@@ -6,7 +6,7 @@ use crate::assert_none;
 use crate::paths::{child, first, is_within, is_word};
 use crate::sources::{Source, matcher, module_name, production, production_in};
 
-const ENGINE: &str = "clock,digest,fact,net,observer,totals,world check results run compat";
+const ENGINE: &str = "clock,digest,fact,net,observer,totals,world check results run";
 
 /// The children of a module, lowest first. Each may import those before it; commas join the modules of one layer.
 const ORDERS: [(&str, &str); 6] = [
@@ -19,7 +19,7 @@ const ORDERS: [(&str, &str); 6] = [
     (
         "uwasa_catalog",
         "invariant mutant fields footprint proxy json syntax acl filter jwt entry store login memo query raft replica storage \
-         local api egress http lock dns rpc server auto_encrypt agent compat",
+         local api egress http lock dns rpc server auto_encrypt agent",
     ),
     (
         "uwasa_consul",
@@ -27,7 +27,7 @@ const ORDERS: [(&str, &str); 6] = [
          telemetry storage gossip egress rpc driver dns agent auto_encrypt backup http exec daemon cli",
     ),
     ("uwasa_sim_engine", ENGINE),
-    ("uwasa_sim_commands", "program search study cli compat"),
+    ("uwasa_sim_commands", "program search study cli"),
     (
         "uwasa_sim_engine::net",
         "cells queue topology hazards packets presence link retransmit step backlog event fabric \
@@ -63,8 +63,7 @@ fn upward_imports(source: &Source, parent: &str, order: &str) -> Vec<String> {
     let module = module_name(&source.path);
     let Some(own) = child(&module, parent) else { return Vec::new() };
     let Some(limit) = rank(own) else { return vec![format!("{parent}::{own} is not in ORDERS")] };
-    // `compat` is the top layer, and may name its own re-exports.
-    let is_upward = |name: &_| own != "compat" && rank(*name).is_none_or(|rank| rank > limit);
+    let is_upward = |name: &_| rank(*name).is_none_or(|rank| rank > limit);
     let upward = imported(source, parent).filter(is_upward);
     upward.map(|name| format!("{}: imports {name}", source.path)).collect()
 }
@@ -136,7 +135,7 @@ fn io_uses(source: &Source) -> Vec<String> {
 
 #[test]
 fn upward_imports_are_found_in_every_spelling() {
-    let order = "base engine run cli compat";
+    let order = "base engine run cli";
     let count = |path, code| upward_imports(&Source::new(path, code), "uwasa_sim", order).len();
     for (code, expected) in [
         ("use crate::run::Run;", 1),
@@ -144,9 +143,7 @@ fn upward_imports_are_found_in_every_spelling() {
         ("let it: super::super::run::Run;", 1),
         ("mod inner {\n    use super::super::super::run;\n}", 1),
         ("use crate::folder;", 1),
-        ("pub use crate::compat::engine::*;", 1),
         ("#[doc(hidden)]\npub use crate::run::Run;", 1),
-        ("#[doc(hidden)]\npub use crate::compat::engine::*;", 0),
         ("/// See [`crate::run`].\nuse super::run;\nuse crate::{base::{self, cli}, engine};", 0),
     ] {
         assert_eq!(count("sim/src/engine/fact.rs", code), expected, "{code}");

@@ -2,7 +2,6 @@
 //!
 //! The checks read text as rustfmt lays it out, so they run without compiling any other crate.
 
-mod compat;
 mod dependencies;
 mod layers;
 mod pages;

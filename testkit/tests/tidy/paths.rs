@@ -7,7 +7,7 @@ pub(crate) struct Module {
     /// The code without comment lines, inline modules and `use` declarations.
     pub(crate) body: String,
     pub(crate) imports: Vec<Import>,
-    /// The paths in `imports` and `body`, except for the hidden re-exports of `compat`.
+    /// The paths in `imports` and `body`.
     pub(crate) paths: Vec<String>,
 }
 
@@ -15,18 +15,6 @@ pub(crate) struct Import {
     pub(crate) path: String,
     /// The name in the importing module, or `*`.
     pub(crate) name: String,
-    pub(crate) is_public: bool,
-    is_hidden: bool,
-}
-
-impl Import {
-    pub(crate) fn is_compat_export(&self) -> bool {
-        self.is_public && self.is_hidden && is_compat(&self.path)
-    }
-}
-
-pub(crate) fn is_compat(path: &str) -> bool {
-    path.starts_with("uwasa_") && path.split("::").nth(1) == Some("compat")
 }
 
 pub(crate) fn first(path: &str) -> &str {
@@ -51,7 +39,6 @@ pub(crate) fn modules(name: &str, code: &str) -> Vec<Module> {
     let mut found = Vec::new();
     let mut module = Module { name: name.to_owned(), ..Module::default() };
     let mut lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));
-    let mut is_hidden = false;
     while let Some(line) = lines.next() {
         let text = line.trim_start();
         let visibility_end = if text.starts_with("pub(") { ") " } else { " " };
@@ -66,13 +53,11 @@ pub(crate) fn modules(name: &str, code: &str) -> Vec<Module> {
             while !tree.contains(';') {
                 tree.push_str(lines.next().expect("the end of a `use`"));
             }
-            let is_public = text.starts_with("pub ");
-            let import = |(path, name)| Import { path, name, is_public, is_hidden };
+            let import = |(path, name)| Import { path, name };
             module.imports.extend(flatten(&tree).into_iter().map(import));
         } else {
             module.body.extend([line, "\n"]);
         }
-        is_hidden = text == "#[doc(hidden)]" || (is_hidden && text.starts_with("#["));
     }
     module.resolve_paths();
     found.push(module);
@@ -105,13 +90,12 @@ impl Module {
         for index in 0..self.imports.len() {
             self.imports[index].path = self.resolve(&self.imports[index].path, index);
         }
-        let imported = self.imports.iter().filter(|import| !import.is_compat_export());
         let lines = self.body.lines().filter(|line| line.contains("::"));
         let words = lines.flat_map(|line| line.split(|c| !is_word(c) && c != ':' && c != '$'));
         // `$crate` paths are evaluated where the macro is used.
         let named = words.filter(|word| word.contains("::") && !word.starts_with('$'));
         let named = named.map(|path| self.resolve(path.trim_matches(':'), self.imports.len()));
-        self.paths = imported.map(|import| import.path.clone()).chain(named).collect();
+        self.paths = self.imports.iter().map(|import| import.path.clone()).chain(named).collect();
     }
 
     /// Makes a path absolute, with the help of the first `imports` imports.

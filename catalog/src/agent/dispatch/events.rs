@@ -26,11 +26,6 @@ impl Agent {
             }
             server::Output::Hello(hello) => self.connections().set_hello(hello),
             server::Output::Update(view, changes) => self.on_view(view, &changes),
-            server::Output::Publish(view, topics) => {
-                // Topics cannot name the ACL objects. A query that wakes in vain waits again.
-                let changes = topics.into_iter().map(Watched::Rows).chain([Watched::Acls]);
-                self.on_view(view, &Vec::from_iter(changes));
-            }
             server::Output::Answer(number, result) => self.on_server_answer(number, result),
             server::Output::Disk(job) => self.shared.emit(Output::Disk(job)),
             server::Output::SessionEnded(id, why) => {

@@ -2,7 +2,6 @@
 
 mod cache;
 mod chains;
-mod compat;
 mod records;
 mod recursion;
 mod roster;

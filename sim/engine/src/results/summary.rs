@@ -48,8 +48,7 @@ pub struct PoolSummary<'a> {
     pub values: Vec<Values>,
     pub recoveries: Vec<Aftermath>,
     pub memberships: Vec<Membership>,
-    /// `None`: it was not sampled.
-    pub cluster_size: Option<Vec<SizeFigures>>,
+    pub cluster_size: Vec<SizeFigures>,
     /// `None` without servers.
     pub writes: Option<WriteFigures>,
     /// For each seed, the most bytes that one server sent in each second; empty unless an expectation bounds that.
@@ -154,7 +153,7 @@ impl<'a> PoolSummary<'a> {
         let mut outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
         traffic::add_figures(scenario, &server_peaks, &mut outcome.expects);
         let (writes, under_serf) = (WriteFigures::of(writes), Vec::new());
-        let cluster_size = Some(SizeFigures::all(&recoveries));
+        let cluster_size = SizeFigures::all(&recoveries);
         Self {
             scenario,
             drawn: None,
@@ -205,7 +204,7 @@ impl<'a> PoolSummary<'a> {
 
     /// The median member list in words. Each length has the time at which the median seed reached it, not that of its sample.
     pub fn members_seen(&self) -> Option<String> {
-        let (mut sizes, mut before) = (self.cluster_size.clone()?, 0.0);
+        let (mut sizes, mut before) = (self.cluster_size.clone(), 0.0);
         for (index, size) in sizes.iter_mut().enumerate() {
             let seeds = self.recoveries.iter().zip(&self.memberships);
             let times = sorted(seeds.filter_map(|(run, it)| {

@@ -105,8 +105,3 @@ impl Key {
         KEYS.iter().find(|it| it.name == name)
     }
 }
-
-/// The keys of the faults that have a [`Variant`].
-pub(crate) fn variant_keys() -> impl Iterator<Item = &'static str> {
-    KEYS.iter().filter(|it| it.variant.is_some()).map(|it| it.name)
-}

@@ -315,30 +315,6 @@ impl ActionKind {
         }
     }
 
-    /// Whether it is written as a `[[fault]]`, and not as `[[work]]`.
-    #[must_use]
-    pub const fn is_fault(self) -> bool {
-        if let Self::Edit(edit) = self {
-            return matches!(edit, Edit::Maintenance(_) | Edit::Drift(..));
-        }
-        !matches!(
-            self,
-            Self::RemoveServer
-                | Self::Terminate
-                | Self::Backup(_)
-                | Self::Restore(_)
-                | Self::TransferLeader
-                | Self::Recover
-                | Self::RequestRecovery
-                | Self::ConfirmMove
-                | Self::RemovePeer
-                | Self::Verify
-                | Self::AskReady
-                | Self::ReplaceCa
-                | Self::ClaimClients
-        )
-    }
-
     /// Whether it lasts until it ends.
     #[must_use]
     pub const fn lasts(self) -> bool {

@@ -43,15 +43,13 @@ pub(crate) use maps::Drawing;
 pub use merge::merge;
 pub(crate) use merge::merge_and_draw;
 pub(crate) use overview::{Overview, cell};
-pub(crate) use places::Places;
 pub use plan::{Manifest, Order, Plan, PlanSource};
 pub use row::{Event, Gone, Invariant, Sizes, Verdict};
-pub(crate) use row::{Line, PoolRow, REQUIRED, RunRow};
+pub(crate) use row::{PoolRow, RunRow};
 pub use run::{Done, Sweep};
 pub(crate) use series::Collector;
 pub use series::{Name, Scope, Series, Subject};
 pub(crate) use store::Completed;
-pub(crate) use store::find;
 pub use store::{CSV, MARKDOWN, RESULTS, Store};
 
 /// Why a sweep could not be done.

@@ -67,15 +67,10 @@ impl Sweep {
         self.plan.manifest.own_units().filter(|unit| !self.places.contains(*unit)).collect()
     }
 
-    /// Runs what is pending, at most `jobs` units at once, and writes results and tables.
+    /// Runs what is pending, at most `jobs` units at once, and writes results and tables. Also returns what the terminal shows.
     ///
     /// # Errors
     /// [`SweepError`]; whatever is finished stays in the folder, and the next start goes on from there.
-    pub fn run(self, jobs: usize, progress: &Progress) -> Result<Done, SweepError> {
-        self.complete(jobs, progress).map(|(done, _)| done)
-    }
-
-    /// The same, and what the terminal shows.
     pub(crate) fn complete(
         self,
         jobs: usize,

@@ -143,13 +143,7 @@ const PROOF_STEP: usize = 8;
 
 /// Searches with at most `jobs` runs at once, which does not affect the result. After a stop it ranks the finished runs.
 ///
-/// # Errors
-/// [`TuneError`].
-pub fn search(ask: &Ask, jobs: usize, progress: &Progress) -> Result<Searched, TuneError> {
-    search_and_warn(ask, jobs, progress).map(|(searched, _)| searched)
-}
-
-/// The same, with a warning if the best settings let paused nodes be declared failed. No target counts those verdicts.
+/// It also returns a warning if the best settings let paused nodes be declared failed. No target counts those verdicts.
 pub(crate) fn search_and_warn(
     ask: &Ask,
     jobs: usize,
@@ -366,10 +360,10 @@ mod tests {
             budget: 45,
         };
         let progress = Progress::default();
-        let tuned = search(&ask, 1, &progress).unwrap();
+        let tuned = search_and_warn(&ask, 1, &progress).unwrap().0;
         assert!(tuned.runs <= 45, "{}", tuned.runs);
         assert_eq!(progress.seeds_done(), tuned.runs);
-        let again = search(&ask, 3, &Progress::default()).unwrap();
+        let again = search_and_warn(&ask, 3, &Progress::default()).unwrap().0;
         assert_eq!(tuned.tried[0].setting, again.tried[0].setting);
         assert!(tuned.tried[0].trial.distance(&ask) < 1e-9);
     }
