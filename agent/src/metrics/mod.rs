@@ -7,6 +7,7 @@
 
 mod dialect;
 mod dump;
+mod exposition;
 mod figures;
 mod help;
 mod page;
@@ -29,6 +30,7 @@ use crate::sockets;
 use crate::task::spawn;
 #[doc(hidden)]
 pub use dialect::{Dialect, Total};
+pub use exposition::Exposition;
 pub use figures::Figure;
 #[doc(hidden)]
 pub use process::runtime as runtime_gauges;

@@ -2,11 +2,10 @@
 //! metrics` wants them.
 
 use std::collections::BTreeMap;
-use std::fmt::{Display, Write as _};
+use std::fmt::Display;
 
-use super::help;
-use super::process;
 use super::store::{Kind, Series, Store};
+use super::{Exposition, help, process};
 use crate::agent::Census;
 
 /// Samples whose names in Serf have a unit or a case that Prometheus does without: the name, ours in seconds, and what
@@ -42,22 +41,22 @@ pub(super) fn text(store: &Store, census: Option<&Census>) -> String {
     for series in &all {
         merge(&mut families, store.program, series);
     }
-    let mut page = Page(String::new());
+    let mut page = Page::default();
     for (name, series) in &families {
         page.series(name, series);
     }
     if let Some(census) = census {
         page.census(census);
     }
-    page.0 + &unprefixed(store, &all)
+    page.0.finish() + &unprefixed(store, &all)
 }
 
 /// The figures that have the same names in every program.
 pub(super) fn unprefixed(store: &Store, all: &[Series]) -> String {
-    let mut page = Page(String::new());
+    let mut page = Page::default();
     page.times(all);
     page.process(store);
-    page.0
+    page.0.finish()
 }
 
 /// Different names may become the same one; a name that comes twice would make the whole page void.
@@ -79,49 +78,38 @@ fn merge(families: &mut BTreeMap<String, Series>, program: &str, series: &Series
     }
 }
 
-struct Page(String);
+#[derive(Default)]
+struct Page(Exposition);
 
 impl Page {
-    fn head(&mut self, name: &str, kind: &str, help: impl Display) {
-        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
-    }
-
-    fn line(&mut self, name: &str, value: impl Display) {
-        let _ = writeln!(self.0, "{name} {value}");
+    fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
+        self.0.family(name, Kind::Gauge, Some(help));
+        self.0.value(name, "", value);
     }
 
     fn series(&mut self, name: &str, series: &Series) {
-        let help = help::of(&series.name);
+        self.0.family(name, series.kind, Some(&help::of(&series.name)));
         match series.kind {
-            Kind::Gauge => {
-                self.head(name, "gauge", help);
-                self.line(name, series.last);
-            }
-            Kind::Counter => {
-                self.head(name, "counter", help);
-                self.line(name, series.sum);
-            }
-            Kind::Sample => {
-                self.head(name, "summary", help);
-                self.line(&format!("{name}_sum"), series.sum);
-                self.line(&format!("{name}_count"), series.count);
-            }
+            Kind::Gauge => self.0.value(name, "", series.last),
+            Kind::Counter => self.0.value(name, "", series.sum),
+            Kind::Sample => self.0.summary(name, "", &[], series.sum, series.count),
         }
     }
 
     fn census(&mut self, census: &Census) {
-        self.head("uwasa_members", "gauge", "Members that this agent knows, by status");
+        let (name, help) = ("uwasa_members", "Members that this agent knows, by status");
+        self.0.family(name, Kind::Gauge, Some(help));
         for (status, count) in census.members {
-            self.line(&format!("uwasa_members{{status=\"{status}\"}}"), count);
+            self.0.value(name, &Exposition::label("status", status), count);
         }
-        self.head("uwasa_queued_messages", "gauge", "Messages waiting to be broadcast, by queue");
+        let (name, help) = ("uwasa_queued_messages", "Messages waiting to be broadcast, by queue");
+        self.0.family(name, Kind::Gauge, Some(help));
         for (queue, depth) in census.queues {
-            self.line(&format!("uwasa_queued_messages{{queue=\"{queue}\"}}"), depth);
+            self.0.value(name, &Exposition::label("queue", queue), depth);
         }
-        self.head("uwasa_health_score", "gauge", help::of("memberlist.health.score"));
-        self.line("uwasa_health_score", census.health);
-        self.head("uwasa_mass_failure", "gauge", help::of("serf.mass_failure"));
-        self.line("uwasa_mass_failure", u8::from(census.is_mass_failure));
+        self.gauge("uwasa_health_score", &help::of("memberlist.health.score"), census.health);
+        let is_mass_failure = u8::from(census.is_mass_failure);
+        self.gauge("uwasa_mass_failure", &help::of("serf.mass_failure"), is_mass_failure);
     }
 
     /// Times in seconds; Serf counts milliseconds.
@@ -129,27 +117,20 @@ impl Page {
         let samples = || all.iter().filter(|series| series.kind == Kind::Sample);
         for (known, name, help) in TIMES {
             if let Some(series) = samples().find(|series| &*series.name == known) {
-                self.head(name, "summary", help);
-                self.line(&format!("{name}_sum"), series.sum / 1_000.0);
-                self.line(&format!("{name}_count"), series.count);
+                self.0.family(name, Kind::Sample, Some(help));
+                self.0.summary(name, "", &[], series.sum / 1_000.0, series.count);
             }
         }
         let mut scripts = samples()
             .filter_map(|series| Some((series.name.strip_prefix(SCRIPT)?, series)))
             .peekable();
+        let name = "uwasa_script_duration_seconds";
         if scripts.peek().is_some() {
-            self.head(
-                "uwasa_script_duration_seconds",
-                "summary",
-                "Time that a script ran, by script",
-            );
+            self.0.family(name, Kind::Sample, Some("Time that a script ran, by script"));
         }
         for (script, series) in scripts {
-            let script = script.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-            let line =
-                |part| format!("uwasa_script_duration_seconds_{part}{{script=\"{script}\"}}");
-            self.line(&line("sum"), series.sum / 1_000.0);
-            self.line(&line("count"), series.count);
+            let label = Exposition::label("script", script);
+            self.0.summary(name, &label, &[], series.sum / 1_000.0, series.count);
         }
     }
 
@@ -178,8 +159,7 @@ impl Page {
             ("uwasa_uptime_seconds", "Time since the start", Some(format!("{uptime:.3}"))),
         ] {
             if let Some(value) = value {
-                self.head(name, "gauge", help);
-                self.line(name, value);
+                self.gauge(name, help, value);
             }
         }
     }

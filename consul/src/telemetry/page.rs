@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use uwasa_agent::metrics::{Kind, Total};
+use uwasa_agent::metrics::{Exposition, Kind, Total};
 
 use super::{Name, Naming};
 
@@ -72,45 +72,31 @@ impl Page {
 }
 
 fn labels(name: &Name) -> String {
-    let pairs = name.labels.iter().map(|(label, value)| {
-        let value = value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-        format!("{label}=\"{value}\"")
-    });
+    let pairs = name.labels.iter().map(|(label, value)| Exposition::label(label, value));
     pairs.collect::<Vec<_>>().join(",")
 }
 
 impl fmt::Display for Page {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut page = Exposition::default();
         for (name, family) in &self.families {
-            if let Some(help) = &family.help {
-                writeln!(f, "# HELP consul_{name} {help}")?;
-            }
-            let kind = match family.kind {
-                Kind::Gauge => "gauge",
-                Kind::Counter => "counter",
-                Kind::Sample => "summary",
-            };
-            writeln!(f, "# TYPE consul_{name} {kind}")?;
-            for (labels, Series { value, count, quantiles }) in &family.series {
-                let (braced, comma) = if labels.is_empty() {
-                    (String::new(), "")
+            let name = format!("consul_{name}");
+            page.family(&name, family.kind, family.help.as_deref());
+            for (labels, &Series { value, count, quantiles: [p50, p90, p99] }) in &family.series {
+                if family.kind == Kind::Sample {
+                    page.summary(
+                        &name,
+                        labels,
+                        &[(0.5, p50), (0.9, p90), (0.99, p99)],
+                        value,
+                        count,
+                    );
                 } else {
-                    (format!("{{{labels}}}"), ",")
-                };
-                if family.kind != Kind::Sample {
-                    writeln!(f, "consul_{name}{braced} {value}")?;
-                    continue;
+                    page.value(&name, labels, value);
                 }
-                for (quantile, value) in ["0.5", "0.9", "0.99"].iter().zip(quantiles) {
-                    writeln!(f, "consul_{name}{{{labels}{comma}quantile=\"{quantile}\"}} {value}")?;
-                }
-                writeln!(
-                    f,
-                    "consul_{name}_sum{braced} {value}\nconsul_{name}_count{braced} {count}"
-                )?;
             }
         }
-        Ok(())
+        f.write_str(&page.finish())
     }
 }
 
