@@ -24,15 +24,22 @@ pub fn parse(text: &str) -> Result<i64, String> {
     if magnitude == "0" {
         return Ok(0);
     }
-    let total = total(magnitude).map_err(|error| error.describe(text))?;
+    let total = total(magnitude, unit).map_err(|error| error.describe(text))?;
     let signed =
         if negative { 0i64.checked_sub_unsigned(total) } else { i64::try_from(total).ok() };
     signed.ok_or_else(|| ParseError::Invalid.describe(text))
 }
 
-enum ParseError<'a> {
+/// Why a text is not a duration.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ParseError<'a> {
+    /// A number is missing.
     Invalid,
+    /// The sum exceeds 2^63 nanoseconds.
+    TooLong,
+    /// A number has no unit.
     MissingUnit,
+    /// A unit has this unknown name.
     UnknownUnit(&'a str),
 }
 
@@ -40,7 +47,7 @@ impl ParseError<'_> {
     fn describe(&self, text: &str) -> String {
         let text = quote(text);
         match self {
-            Self::Invalid => format!("time: invalid duration {text}"),
+            Self::Invalid | Self::TooLong => format!("time: invalid duration {text}"),
             Self::MissingUnit => format!("time: missing unit in duration {text}"),
             Self::UnknownUnit(unit) => {
                 format!("time: unknown unit {} in duration {text}", quote(unit))
@@ -49,8 +56,12 @@ impl ParseError<'_> {
     }
 }
 
-/// The sum of all numbers with units; at most [`LIMIT`].
-fn total(mut rest: &str) -> Result<u64, ParseError<'_>> {
+/// The nanoseconds of an unsigned duration such as `1h30m`. `unit` looks up a unit, so that scenarios can have more than Go's.
+///
+/// # Errors
+///
+/// The first mistake in the text.
+pub fn total(mut rest: &str, unit: fn(&str) -> Option<u64>) -> Result<u64, ParseError<'_>> {
     if rest.is_empty() {
         return Err(ParseError::Invalid);
     }
@@ -65,14 +76,17 @@ fn total(mut rest: &str) -> Result<u64, ParseError<'_>> {
             return Err(ParseError::Invalid);
         }
         let value =
-            if whole.is_empty() { 0 } else { whole.parse().map_err(|_| ParseError::Invalid)? };
+            if whole.is_empty() { 0 } else { whole.parse().map_err(|_| ParseError::TooLong)? };
         let end = after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
         // Go refuses a number beyond its limit before it looks at the unit.
         if value > LIMIT {
-            return Err(ParseError::Invalid);
+            return Err(ParseError::TooLong);
         }
         let (name, after) = after.split_at(end);
-        let unit = unit(name)?;
+        if name.is_empty() {
+            return Err(ParseError::MissingUnit);
+        }
+        let unit = unit(name).ok_or(ParseError::UnknownUnit(name))?;
         total = value
             .checked_mul(unit)
             .filter(|whole| *whole <= LIMIT)
@@ -80,7 +94,7 @@ fn total(mut rest: &str) -> Result<u64, ParseError<'_>> {
             .filter(|sum| *sum <= LIMIT)
             .and_then(|sum| total.checked_add(sum))
             .filter(|sum| *sum <= LIMIT)
-            .ok_or(ParseError::Invalid)?;
+            .ok_or(ParseError::TooLong)?;
         rest = after;
     }
     Ok(total)
@@ -91,17 +105,18 @@ fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(end)
 }
 
-fn unit(name: &str) -> Result<u64, ParseError<'_>> {
+/// The nanoseconds in one of Go's units.
+#[must_use]
+pub fn unit(name: &str) -> Option<u64> {
     match name {
-        "" => Err(ParseError::MissingUnit),
-        "ns" => Ok(1),
+        "ns" => Some(1),
         // Both the micro sign and the Greek letter.
-        "us" | "\u{b5}s" | "\u{3bc}s" => Ok(MICROSECOND),
-        "ms" => Ok(MILLISECOND),
-        "s" => Ok(SECOND),
-        "m" => Ok(MINUTE),
-        "h" => Ok(HOUR),
-        _ => Err(ParseError::UnknownUnit(name)),
+        "us" | "\u{b5}s" | "\u{3bc}s" => Some(MICROSECOND),
+        "ms" => Some(MILLISECOND),
+        "s" => Some(SECOND),
+        "m" => Some(MINUTE),
+        "h" => Some(HOUR),
+        _ => None,
     }
 }
 

@@ -1,23 +1,14 @@
-//! Durations, byte sizes and shares as people write them. Integers all the way, so nothing is rounded by accident.
+//! Durations, byte sizes and shares as people write them.
 
+use uwasa_core::duration::{self, ParseError};
 pub(super) use uwasa_sim_base::PPM;
 
 use crate::Nanos;
 
-/// The longest duration a scenario may name: 30 days.
-pub(super) const DURATION_MAX: Nanos = 30 * 24 * 3_600 * 1_000_000_000;
+const DAY: Nanos = 24 * 3_600 * 1_000_000_000;
 
-const DURATION_UNITS: [(&str, u64); 9] = [
-    ("ns", 1),
-    ("us", 1_000),
-    ("µs", 1_000),
-    ("μs", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-    ("d", 86_400_000_000_000),
-];
+/// The longest duration a scenario may name: 30 days.
+pub(super) const DURATION_MAX: Nanos = 30 * DAY;
 
 const SIZE_UNITS: [(&str, u64); 8] = [
     ("B", 1),
@@ -39,48 +30,31 @@ pub fn parse_duration(text: &str) -> Result<Nanos, String> {
     if trimmed.is_empty() {
         return Err("is empty: write a duration such as \"1.5s\"".into());
     }
-    let mut total: u128 = 0;
-    let mut rest = trimmed;
-    while !rest.is_empty() {
-        let (number, after) = split_at(rest, |c| !c.is_ascii_digit() && c != '.');
-        let (unit, next) = split_at(after, |c| c.is_ascii_digit() || c == '.');
-        let unit = unit.trim();
-        if number.is_empty() {
-            return Err(format!("\"{text}\" is not a duration: write one such as \"1.5s\""));
+    // Beyond Go's notation, a scenario may count in days and put spaces around a unit.
+    let unit =
+        |name: &str| if name.trim() == "d" { Some(DAY) } else { duration::unit(name.trim()) };
+    Err(match duration::total(trimmed, unit) {
+        Ok(nanos) if nanos <= DURATION_MAX => return Ok(nanos),
+        Ok(_) | Err(ParseError::TooLong) => {
+            format!("\"{text}\" is too long: at most \"30d\" (30 days)")
         }
-        if unit.is_empty() {
-            return Err(format!(
-                "\"{text}\" has no unit: write \"{number}s\" for seconds or \"{number}ms\" for milliseconds"
-            ));
-        }
-        let Some((_, size)) = DURATION_UNITS.iter().find(|(name, _)| *name == unit) else {
-            return Err(format!(
-                "\"{text}\" has the unknown unit \"{unit}\": write ns, us, ms, s, m, h or d, as in \"1.5s\""
-            ));
-        };
-        if is_huge(number) {
-            return Err(too_long(text));
-        }
-        let part = scaled(number, *size)
-            .ok_or_else(|| format!("\"{text}\" is not a duration: write one such as \"1.5s\""))?;
-        total = total.saturating_add(part);
-        rest = next;
-    }
-    match u64::try_from(total) {
-        Ok(nanos) if nanos <= DURATION_MAX => Ok(nanos),
-        _ => Err(too_long(text)),
-    }
-}
-
-fn too_long(text: &str) -> String {
-    format!("\"{text}\" is too long: at most \"30d\" (30 days)")
+        Err(ParseError::MissingUnit) if trimmed.ends_with(|c: char| c.is_ascii_digit()) => format!(
+            "\"{text}\" has no unit: write \"{trimmed}s\" for seconds or \"{trimmed}ms\" for milliseconds"
+        ),
+        Err(ParseError::UnknownUnit(unit)) if !unit.trim().is_empty() => format!(
+            "\"{text}\" has the unknown unit \"{}\": write ns, us, ms, s, m, h or d, as in \"1.5s\"",
+            unit.trim()
+        ),
+        Err(_) => format!("\"{text}\" is not a duration: write one such as \"1.5s\""),
+    })
 }
 
 /// Reads `64KiB`, `1.5MB`, `100kB/s`. The error is the rule and the fix in words.
 pub fn parse_size(text: &str) -> Result<u64, String> {
     let plain = text.trim().trim_end_matches("/s");
     let wrong = || format!("\"{text}\" is not a size: write bytes as in \"64KiB\" or \"1500B\"");
-    let (number, unit) = split_at(plain, |c| !c.is_ascii_digit() && c != '.');
+    let (number, unit) = plain
+        .split_at(plain.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(plain.len()));
     let unit = unit.trim();
     if plain.starts_with('-') {
         return Err(format!("\"{text}\" is negative: sizes start at \"0B\""));
@@ -136,17 +110,6 @@ pub fn format_duration(nanos: Nanos) -> String {
     format!("{nanos}ns")
 }
 
-fn split_at(text: &str, stop: impl Fn(char) -> bool) -> (&str, &str) {
-    text.split_at(text.find(stop).unwrap_or(text.len()))
-}
-
-/// Whether a number is right, and has more digits before its point than [`scaled`] takes.
-fn is_huge(number: &str) -> bool {
-    let (whole, part) = number.split_once('.').unwrap_or((number, ""));
-    let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    digits(whole) && digits(part) && whole.trim_start_matches('0').len() > 18
-}
-
 /// `number` (decimal digits with at most one point) times `unit`; fractions below one are cut off.
 fn scaled(number: &str, unit: u64) -> Option<u128> {
     let (whole, part) = number.split_once('.').unwrap_or((number, ""));
@@ -175,6 +138,9 @@ mod tests {
             ("0s", 0),
             (" 30d ", DURATION_MAX),
             (".5s", 500_000_000),
+            ("1 h 30 m", 5_400_000_000_000),
+            ("1h1.5d", 133_200_000_000_000),
+            ("2591999.999999999s", DURATION_MAX - 1),
         ] {
             assert_eq!(parse_duration(text), Ok(nanos), "{text}");
         }
@@ -187,6 +153,7 @@ mod tests {
             ("-2s", "negative"),
             ("5 sec", "unknown unit \"sec\""),
             ("31d", "at most \"30d\""),
+            ("1 5s", "write one such as"),
             ("s", "write one such as"),
             ("1.2.3s", "write one such as"),
             ("99999999999999999999s", "is too long: at most \"30d\""),
