@@ -3,6 +3,5 @@
 mod read;
 
 pub use read::{ReadError, read_bytes, read_text};
-pub use uwasa_core::encoding::decode as decode_text;
 pub use uwasa_driver::file::{Kind, remove_leftovers, write_atomically, write_secret};
 pub use uwasa_platform::fs::sync;

@@ -110,7 +110,7 @@ mod tests {
         for (text, error) in [
             ("[]", "Keyring file contains no keys".to_owned()),
             ("null", "Keyring file contains no keys".to_owned()),
-            ("[", decoding("unexpected end of JSON input (line 1, column 2)")),
+            ("[", decoding("EOF while parsing a list at line 1 column 1")),
             ("{}", decoding("json: cannot unmarshal object into Go value of type []string")),
             ("[1]", decoding("json: cannot unmarshal number into Go value of type string")),
             (

@@ -112,11 +112,8 @@ mod tests {
         let into =
             |kind, wanted| format!("json: cannot unmarshal {kind} into Go value of type {wanted}");
         for (text, error) in [
-            ("", "unexpected end of JSON input (line 1, column 1)".to_owned()),
-            (
-                "{\"a\":\"b\"}x",
-                "invalid character 'x' after top-level value (line 1, column 10)".to_owned(),
-            ),
+            ("", "EOF while parsing a value at line 1 column 0".to_owned()),
+            ("{\"a\":\"b\"}x", "trailing characters at line 1 column 10".to_owned()),
             ("[1]", into("array", "map[string]string")),
             ("true", into("bool", "map[string]string")),
             ("{\"a\":1}", into("number", "string")),

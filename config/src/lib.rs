@@ -10,5 +10,3 @@ pub mod consul;
 
 #[doc(hidden)]
 pub use uwasa_config_serf::{files, go, nearest, serf};
-#[doc(hidden)]
-pub use uwasa_core::encoding as text;

@@ -57,8 +57,6 @@ pub mod command;
 pub mod config;
 pub mod coordinate;
 pub mod duration;
-#[doc(hidden)]
-pub mod encoding;
 pub mod event;
 mod idmap;
 mod ids;

@@ -2,6 +2,8 @@
 //!
 //! What only the agents need is in `uwasa-platform-runtime`, so that `sim` builds without Tokio.
 
+#[cfg(feature = "program")]
+pub mod encoding;
 pub mod fs;
 #[cfg(any(unix, windows))]
 #[cfg(feature = "program")]

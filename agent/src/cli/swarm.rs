@@ -1,6 +1,6 @@
 //! `swarm`: runs a cluster of many agents on this machine.
 
-use std::fs;
+use std::io;
 use std::net::SocketAddrV4;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,6 +15,7 @@ use uwasa_core::keyring::{Key, Keyring};
 
 use super::call::{Call, print_error};
 use crate::config::resolve;
+use crate::file::read_text;
 use crate::go;
 use crate::go::flags::{duration, integer, list, switch, text};
 use crate::log;
@@ -224,7 +225,8 @@ fn steps(reader: &mut Reader<'_>, nodes: usize) -> Vec<(Duration, Action)> {
         steps.push((at, Action::Start(Whom::All)));
     }
     if let Some(path) = reader.text("script").map(str::to_owned) {
-        let read = fs::read_to_string(&path).map_err(|error| vec![error.to_string()]);
+        let read =
+            read_text(path.as_ref()).map_err(|error| vec![io::Error::from(error).to_string()]);
         match read.and_then(|text| plan::parse_script(&text, nodes)) {
             Ok(more) => steps.extend(more),
             Err(problems) => {

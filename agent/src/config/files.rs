@@ -9,7 +9,7 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_platform_runtime::files::{Identity, identity};
 
 use super::Config;
-use crate::file::{ReadError, read_bytes};
+use crate::file::{ReadError, read_text};
 use crate::go::errors::os_text;
 use crate::hint::Hint;
 
@@ -25,7 +25,7 @@ pub(super) fn read(
     flags: &Config,
     hints: &mut Vec<Hint>,
 ) -> Result<Config, Vec<String>> {
-    let files: Vec<_> = load(paths, Select::Serf, read_bytes)
+    let files: Vec<_> = load(paths, Select::Serf, read_text)
         .filter_map(|source| Some((parse(&source)?, source)))
         .collect();
     let valid = files.iter().filter_map(|(content, _)| content.as_ref().ok());
@@ -57,7 +57,7 @@ fn own_files(config: &Config) -> impl Iterator<Item = Identity> {
 /// The `log_format` of the last readable file that sets it, even if that file is otherwise invalid.
 pub(super) fn log_format(paths: &[String]) -> Option<String> {
     // A pipe has already been drained.
-    let read = |path: &Path| if path.is_file() { read_bytes(path) } else { Ok(Vec::new()) };
+    let read = |path: &Path| if path.is_file() { read_text(path) } else { Ok(String::new()) };
     let formats = load(paths, Select::Serf, read).filter_map(|source| {
         let text = source.text.ok()?.to_lowercase();
         let (_, rest) = text.rsplit_once("\"log_format\"")?;
@@ -81,7 +81,6 @@ fn parse(source: &Source<ReadError>) -> Option<Result<Config, Vec<String>>> {
         }
         Err(Unread::List(error)) => ("reading", "readdirent", os_text(error)),
         Err(Unread::Read(ReadError::Read(error))) => ("decoding", "read", os_text(error)),
-        Err(Unread::Encoding(reason)) => ("decoding", "read", reason.clone()),
     };
     Some(Err(vec![format!("Error {step} '{path}': {call} {path}: {reason}")]))
 }
@@ -155,7 +154,7 @@ mod tests {
                 format!(
                     "Error decoding '{bad}': 1 error(s) decoding:\n\n* '' has invalid keys: bogus"
                 ),
-                format!("Error decoding '{cut}': unexpected EOF (line 1, column 2)"),
+                format!("Error decoding '{cut}': EOF while parsing an object at line 1 column 1"),
             ]
         );
         assert_eq!(

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use uwasa_config_serf::files;
-use uwasa_core::encoding;
+use uwasa_platform::encoding;
 use uwasa_platform_runtime::files::{open_nonblocking, wait_readable};
 
 use super::Kind;
@@ -25,14 +25,20 @@ pub enum ReadError {
     Read(io::Error),
 }
 
-/// Reads a small text file as UTF-8.
+impl From<ReadError> for io::Error {
+    fn from((ReadError::Open(error) | ReadError::Read(error)): ReadError) -> Self {
+        error
+    }
+}
+
+/// Reads a small text file.
 ///
 /// # Errors
 ///
 /// The operating system's; a device, a pipe that does not end, more than 16 MiB, text in another encoding.
 pub fn read_text(path: &Path) -> Result<String, ReadError> {
     let bytes = read_bytes(path)?;
-    encoding::decode(bytes).map_err(|error| ReadError::Read(io::Error::other(error)))
+    encoding::decode(&bytes).map_err(|error| ReadError::Read(error.into()))
 }
 
 /// [`read_text`] without the decoding.

@@ -1,15 +1,13 @@
 //! Local time as log lines, syslog records and dumps show it. The zone is read once per process, from `TZ` or
-//! `/etc/localtime`, as Go does.
+//! `/etc/localtime`, as Go does. `tz-rs` reads it, because `chrono` knows no abbreviations of zones and ignores `TZ` on Windows.
 
 use std::fmt::Write as _;
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use tz::{DateTime, LocalTimeType, TimeZone, UtcDateTime};
+use chrono::{DateTime, FixedOffset};
+use tz::{LocalTimeType, TimeZone};
 use uwasa_platform_runtime::zone::offset_at;
-
-const MONTHS: [&str; 12] =
-    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
 /// The zone belongs to the process, not to an agent.
 static ZONE: OnceLock<TimeZone> = OnceLock::new();
@@ -54,80 +52,52 @@ impl Wall {
     fn within(self, zone: &TimeZone) -> Local {
         let kind = zone.find_local_time_type(self.seconds).copied();
         let kind = kind.unwrap_or_else(|_| LocalTimeType::utc());
-        let time = DateTime::from_timespec_and_local(self.seconds, self.nanos, kind);
-        Local(time.unwrap_or_else(|_| epoch()))
+        // A time beyond the calendar is shown as the start of 1970.
+        let utc = DateTime::from_timestamp(self.seconds, self.nanos).unwrap_or_default();
+        let offset = FixedOffset::east_opt(kind.ut_offset());
+        Local { time: offset.map_or_else(|| utc.fixed_offset(), |it| utc.with_timezone(&it)), kind }
     }
 }
 
-/// What a time beyond the calendar is shown as.
-fn epoch() -> DateTime {
-    let start =
-        UtcDateTime::from_timespec(0, 0).and_then(|utc| utc.project(TimeZone::utc().as_ref()));
-    start.expect("1970 is within the calendar")
-}
-
-/// A date and time of day with its offset.
+/// A date and time of day in a zone.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Local(DateTime);
+pub(crate) struct Local {
+    time: DateTime<FixedOffset>,
+    /// Has the abbreviation of the zone.
+    kind: LocalTimeType,
+}
 
 impl Local {
     /// Appends `2026/11/22 08:08:39`.
     pub(crate) fn log(self, out: &mut String) {
-        let t = self.0;
-        let _ = write!(out, "{:04}/{:02}/{:02} ", t.year(), t.month(), t.month_day());
-        self.time_of_day(out);
+        self.append("%Y/%m/%d %T", out);
     }
 
     /// Appends `Nov  2 08:08:39`.
     pub(crate) fn syslog(self, out: &mut String) {
-        let month = MONTHS.get(usize::from(self.0.month()).wrapping_sub(1)).unwrap_or(&"Jan");
-        let _ = write!(out, "{month} {:>2} ", self.0.month_day());
-        self.time_of_day(out);
+        self.append("%b %e %T", out);
     }
 
     /// Appends `2026-11-22T08:08:39.000123+01:00`.
     pub(crate) fn rfc3339(self, out: &mut String) {
-        self.date(out, 'T');
-        let _ = write!(out, ".{:06}", self.0.nanoseconds() / 1_000);
-        self.offset(out, ":");
+        self.append("%FT%T%.6f%:z", out);
     }
 
     /// Appends `2026-11-22T08:08:39.123+01:00`.
     pub(crate) fn rfc3339_millis(self, out: &mut String) {
-        self.date(out, 'T');
-        let _ = write!(out, ".{:03}", self.0.nanoseconds() / 1_000_000);
-        self.offset(out, ":");
+        self.append("%FT%T%.3f%:z", out);
     }
 
-    /// Appends `2026-11-22 08:08:39.1 +0100 CET`, as Go prints a time: no fraction when it is zero.
+    /// Appends `2026-11-22 08:08:39.1 +0100 CET`, as Go prints a time: the fraction has no trailing zeros.
     pub(crate) fn go(self, out: &mut String) {
-        self.date(out, ' ');
-        let nanos = self.0.nanoseconds();
-        if nanos != 0 {
-            let fraction = format!("{nanos:09}");
-            let _ = write!(out, ".{}", fraction.trim_end_matches('0'));
-        }
-        out.push(' ');
-        self.offset(out, "");
-        let _ = write!(out, " {}", self.0.local_time_type().time_zone_designation());
+        let time = self.time.format("%F %T%.9f").to_string();
+        let time = time.trim_end_matches('0').trim_end_matches('.');
+        let (offset, zone) = (self.time.format("%z"), self.kind.time_zone_designation());
+        let _ = write!(out, "{time} {offset} {zone}");
     }
 
-    fn date(self, out: &mut String, separator: char) {
-        let t = self.0;
-        let _ = write!(out, "{:04}-{:02}-{:02}{separator}", t.year(), t.month(), t.month_day());
-        self.time_of_day(out);
-    }
-
-    fn time_of_day(self, out: &mut String) {
-        let t = self.0;
-        let _ = write!(out, "{:02}:{:02}:{:02}", t.hour(), t.minute(), t.second());
-    }
-
-    fn offset(self, out: &mut String, separator: &str) {
-        let seconds = self.0.local_time_type().ut_offset();
-        let sign = if seconds < 0 { '-' } else { '+' };
-        let minutes = seconds.unsigned_abs() / 60;
-        let _ = write!(out, "{sign}{:02}{separator}{:02}", minutes / 60, minutes % 60);
+    fn append(self, pattern: &str, out: &mut String) {
+        let _ = self.time.format(pattern).write_to(out);
     }
 }
 
@@ -150,6 +120,9 @@ mod tests {
         assert_eq!(text(BERLIN, at, 0, Local::log), "2026/11/02 08:08:09");
         assert_eq!(text(BERLIN, at, 0, Local::syslog), "Nov  2 08:08:09");
         assert_eq!(text(BERLIN, at, 123_456, Local::rfc3339), "2026-11-02T08:08:09.000123+01:00");
+        let millis = text(BERLIN, at, 120_999_999, Local::rfc3339_millis);
+        assert_eq!(millis, "2026-11-02T08:08:09.120+01:00");
+        assert_eq!(text(BERLIN, at + 1, 0, Local::go), "2026-11-02 08:08:10 +0100 CET");
         assert_eq!(text(BERLIN, at, 0, Local::go), "2026-11-02 08:08:09 +0100 CET");
         assert_eq!(text(BERLIN, at, 500, Local::go), "2026-11-02 08:08:09.0000005 +0100 CET");
         assert_eq!(text("XXX3:30", at, 0, Local::go), "2026-11-02 03:38:09 -0330 XXX");

@@ -43,10 +43,18 @@ pub(crate) static DIFFERENCES: &[Difference] = &[
         exit: Some(KILLED),
         reason: NEWER_KEY,
     },
-    placed(9, "unexpected EOF\n", "unexpected EOF (line 1, column 18)\n"),
-    placed(24, "of object key string\n", "of object key string (line 1, column 2)\n"),
-    placed(26, "end of JSON input\n", "end of JSON input (line 1, column 2)\n"),
-    placed(31, "end of JSON input\n", "end of JSON input (line 1, column 2)\n"),
+    placed(9, "unexpected EOF\n", "EOF while parsing an object at line 1 column 17\n"),
+    placed(
+        24,
+        "invalid character 'n' looking for beginning of object key string\n",
+        "key must be a string at line 1 column 2\n",
+    ),
+    placed(26, "unexpected end of JSON input\n", "EOF while parsing a list at line 1 column 1\n"),
+    placed(
+        31,
+        "unexpected end of JSON input\n",
+        "EOF while parsing an object at line 1 column 1\n",
+    ),
     Difference {
         case: "agent-signals",
         step: 8,
@@ -246,7 +254,7 @@ const fn hidden(step: usize, from: &'static str, to: &'static str) -> Difference
     Difference { case: "info", step, from, to, exit: None, reason }
 }
 
-/// A mistake in JSON, whose place is told.
+/// A syntax error in JSON, which `serde_json` words and locates.
 const fn placed(step: usize, from: &'static str, to: &'static str) -> Difference {
     let reason = "whoever writes JSON by hand wants to know where the mistake is";
     Difference { case: "agent-config-errors", step, from, to, exit: None, reason }

@@ -113,6 +113,7 @@ pub(crate) fn read_keyring(path: &Path, first: Keyring) -> Result<Keyring, Error
         Err(_) if first.is_enabled() => return Ok(first),
         Err(_) => return Err(refusal("does not exist: give the first key with Builder::key")),
     };
+    // The programs' decoder, which also reads UTF-16, would add five crates to every embedding application.
     let text = String::from_utf8_lossy(&bytes).replace("\\/", "/");
     let list = text
         .trim_start_matches('\u{feff}')

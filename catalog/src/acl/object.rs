@@ -1,11 +1,12 @@
 //! Policies, roles and tokens. Their serde names are the format of the log, of snapshots and of replication.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
+use chrono::{DateTime, SecondsFormat};
 use serde::{Deserialize, Serialize};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use uuid::Uuid;
+use uwasa_core::time::duration_nanos;
 
 use super::template::{node_rules, service_rules};
 use super::{Level, Resource, Rule, RuleSet, Secret, TemplatedPolicy, parse_rules};
@@ -235,15 +236,38 @@ impl Token {
     }
 }
 
-/// Nanoseconds since 1970 as in RFC 3339.
+/// Nanoseconds since 1970 as in RFC 3339. As in Go, the fraction has no trailing zeros.
 #[doc(hidden)]
 pub fn format_time(nanos: u64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp_nanos(nanos.into()).ok();
-    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
+    let time = (DateTime::UNIX_EPOCH + Duration::from_nanos(nanos))
+        .to_rfc3339_opts(SecondsFormat::Nanos, true);
+    format!("{}Z", time.trim_end_matches(['Z', '0']).trim_end_matches('.'))
 }
 
 /// The reverse. A time before 1970, as Go's zero time, is 0.
 pub(crate) fn parse_time(text: &str) -> Option<u64> {
-    let nanos = OffsetDateTime::parse(text, &Rfc3339).ok()?.unix_timestamp_nanos();
-    Some(u64::try_from(nanos.max(0)).unwrap_or(u64::MAX))
+    let time = DateTime::parse_from_rfc3339(text).ok()?;
+    let since = time.signed_duration_since(DateTime::UNIX_EPOCH).to_std().unwrap_or_default();
+    Some(duration_nanos(since))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_written_and_read_as_in_go() {
+        for (nanos, text) in [
+            (0, "1970-01-01T00:00:00Z"),
+            (1_793_603_290_120_000_000, "2026-11-02T07:08:10.12Z"),
+            (u64::MAX, "2554-07-21T23:34:33.709551615Z"),
+        ] {
+            assert_eq!(format_time(nanos), text);
+            assert_eq!(parse_time(text), Some(nanos));
+        }
+        assert_eq!(parse_time("1970-01-01T01:00:01+01:00"), Some(1_000_000_000));
+        assert_eq!(parse_time("0001-01-01T00:00:00Z"), Some(0));
+        assert_eq!(parse_time("9999-12-31T23:59:59Z"), Some(u64::MAX));
+        assert_eq!(parse_time("2026-11-02T07:08:10"), None);
+    }
 }

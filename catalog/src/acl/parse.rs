@@ -69,6 +69,7 @@ pub(super) fn parse_edited(
     if text.len() > BYTES_MAX {
         return Err(RuleError(Cause::TooLong(text.len())));
     }
+    // Rules also arrive over HTTP and from stored policies, where no decoder of files has dropped a byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut root = syntax::hcl(text).map_err(|error| RuleError(Cause::Syntax(error)))?;
     edit(&mut root);

@@ -1,15 +1,13 @@
-//! Finds, orders and decodes the files of `-config-file` and `-config-dir`.
+//! Finds and orders the files of `-config-file` and `-config-dir`.
 //!
 //! Both flags take a file or a directory. Paths count in the order of the command line, and the files of a directory in
-//! the order of their names. The caller reads the bytes, because each program has its own rules for pipes and devices.
+//! the order of their names. The caller reads the text, because each program has its own rules for pipes and devices.
 
 use std::fs::{self, DirEntry};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use uwasa_core::collections::Order as _;
-
-use uwasa_core::encoding;
 
 use crate::serf;
 
@@ -57,21 +55,18 @@ pub enum Unread<E> {
     List(io::Error),
     /// The error of the caller's reader.
     Read(E),
-    /// The message of [`encoding::decode`].
-    Encoding(String),
 }
 
 /// The files that `paths` name, in merge order. A file is read only when the iterator reaches it.
 pub fn load<E>(
     paths: &[impl AsRef<Path>],
     select: Select,
-    read: fn(&Path) -> Result<Vec<u8>, E>,
+    read: fn(&Path) -> Result<String, E>,
 ) -> impl Iterator<Item = Source<E>> {
     paths.iter().map(AsRef::as_ref).flat_map(move |named| {
         let files = list(named, select).unwrap_or_else(|error| vec![(named.into(), Some(error))]);
         files.into_iter().map(move |(path, unread)| {
-            let bytes = unread.map_or_else(|| read(&path).map_err(Unread::Read), Err);
-            let text = bytes.and_then(|bytes| encoding::decode(bytes).map_err(Unread::Encoding));
+            let text = unread.map_or_else(|| read(&path).map_err(Unread::Read), Err);
             Source { is_found: path != named, path, text }
         })
     })

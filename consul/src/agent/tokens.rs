@@ -5,11 +5,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use uwasa_agent::file::{ReadError, read_text, remove_leftovers, write_secret};
+use uwasa_agent::file::{ReadError, read_bytes, remove_leftovers, write_secret};
 use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::{AgentTokens, Input, RequestId};
 use uwasa_catalog::http::TokenKind;
+use uwasa_platform::encoding::decode;
 
 use super::RunningAgent;
 use crate::config::Config;
@@ -41,10 +42,10 @@ struct State {
     file: Option<PathBuf>,
 }
 
-/// The text of a file; `None` if it does not exist.
-fn read(path: &Path) -> io::Result<Option<String>> {
-    match read_text(path) {
-        Ok(text) => Ok(Some(text)),
+/// The bytes of a file; `None` if it does not exist.
+fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    match read_bytes(path) {
+        Ok(bytes) => Ok(Some(bytes)),
         Err(ReadError::Open(error)) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(ReadError::Open(error) | ReadError::Read(error)) => Err(error),
     }
@@ -52,14 +53,15 @@ fn read(path: &Path) -> io::Result<Option<String>> {
 
 fn load(path: &Path) -> Result<AgentTokens, TokensError> {
     let refused = |why| TokensError::Read { path: path.to_owned(), why };
-    let Some(text) = read(path).map_err(|error| refused(os_text(&error)))? else {
+    let Some(bytes) = read(path).map_err(|error| refused(os_text(&error)))? else {
         return Ok(AgentTokens::new());
     };
     // A power cut can leave a file without content, or with zeros in its place.
-    if text.bytes().all(|it| it == 0 || it.is_ascii_whitespace()) {
+    if bytes.iter().all(|&it| it == 0 || it.is_ascii_whitespace()) {
         tracing::warn!(target: "agent", "{} is empty, so only the tokens of the configuration apply: set the others again with `consul acl set-agent-token`", path.display());
         return Ok(AgentTokens::new());
     }
+    let text = decode(&bytes).map_err(|error| refused(error.to_string()))?;
     let named: BTreeMap<String, Secret> = serde_json::from_str(&text).map_err(|error| {
         refused(format!("it is not a JSON object of strings (line {})", error.line()))
     })?;
@@ -205,8 +207,9 @@ pub(super) async fn read_bootstrap_reset(agent: Arc<RunningAgent>, id: RequestId
         Ok(Some(_)) if std::fs::remove_file(&path).is_err() => {
             Some(Err("the agent cannot remove it".to_owned()))
         }
-        Ok(text) => {
-            text?.trim().parse().map_err(|_| "it must hold the reset index alone".to_owned()).into()
+        Ok(bytes) => {
+            let index = decode(&bytes?).ok().and_then(|text| text.trim().parse().ok());
+            Some(index.ok_or_else(|| "it must hold the reset index alone".to_owned()))
         }
         Err(error) => Some(Err(os_text(&error))),
     });

@@ -12,7 +12,7 @@ use uwasa_catalog::syntax::SyntaxError;
 
 use super::api::{ApiError, parse, path};
 use super::call::{Call, CommandResult};
-use super::error::{CliError, Context as _};
+use super::error::Context as _;
 use super::{say, text};
 use crate::fetched::StatusError;
 use show::Printer;
@@ -59,8 +59,6 @@ pub(super) enum AclError {
         "{0} must have only blocks such as: TemplatedPolicy \"builtin/service\" {{ Name = \"web\" }}"
     )]
     TemplateFile(String),
-    #[error("{0} is not UTF-8")]
-    NotText(&'static str),
     #[error("Must specify a token kind and a secret; an empty secret clears the token")]
     AgentTokenArguments,
     #[error(
@@ -192,11 +190,6 @@ impl Kind {
     }
 }
 
-/// Text of the command line: itself, `@FILE`, or `-` for standard input.
-fn text_of(what: &'static str, arg: &str) -> Result<String, CliError> {
-    Ok(String::from_utf8(text::data(arg)?).map_err(|_| AclError::NotText(what))?)
-}
-
 pub(super) fn read(call: &Call, kind: Kind) -> CommandResult {
     let printer = Printer::new(call, call.is("meta"))?;
     let is_own = kind == Kind::Token && call.is("self");
@@ -235,13 +228,10 @@ pub(super) fn bootstrap(call: &Call) -> CommandResult {
     let printer = Printer::new(call, false)?;
     let secret = match call.optional()? {
         "" => String::new(),
-        "-" => text_of("The secret", "-")?,
-        file => text_of("The secret", &format!("@{file}"))?,
+        "-" => text::decoded("-")?,
+        file => text::decoded(&format!("@{file}"))?,
     };
-    let (path, body) = (
-        "/v1/acl/bootstrap",
-        json!({"BootstrapSecret": secret.trim_start_matches('\u{feff}').trim()}).to_string(),
-    );
+    let (path, body) = ("/v1/acl/bootstrap", json!({"BootstrapSecret": secret.trim()}).to_string());
     let response = call.api.request_blocking("PUT", path, &[], body);
     printer.one(
         Kind::Token,
@@ -260,7 +250,7 @@ pub(super) fn set_agent_token(call: &Call) -> CommandResult {
         TokenKind::named(name)
     };
     let path = path("/v1/agent/token/", kind.ok_or(AclError::AgentTokenKind)?.name());
-    let body = json!({"Token": text_of("The secret", secret)?.trim()}).to_string();
+    let body = json!({"Token": text::decoded(secret)?.trim()}).to_string();
     call.api.request_blocking("PUT", &path, &[], body).context("Error setting token")?;
     say(&format!("ACL token {name:?} set successfully"));
     Ok(0)

@@ -5,14 +5,13 @@ use std::fmt;
 
 use bytes::Bytes;
 use serde_json::Value;
-use uwasa_agent::file::decode_text;
 use uwasa_agent::go::base64;
 use uwasa_catalog::http::target::clean;
 use uwasa_core::text::start;
 
 use super::api::{ApiError, path, successful};
 use super::call::{Call, CommandResult};
-use super::text::{DataError, data};
+use super::text::{DataError, decoded};
 use super::{say, warn};
 use crate::config::syntax::{self, Entry, Kind, Node, Position, SyntaxError};
 use crate::console::one_line;
@@ -41,8 +40,6 @@ pub(super) enum ImportError {
     NoData,
     #[error("Error! {0}")]
     Data(#[from] DataError),
-    #[error("Cannot unmarshal data: {reason}")]
-    Encoding { reason: String },
     #[error("Cannot unmarshal data: {0}")]
     Syntax(#[from] SyntaxError),
     #[error("{0}")]
@@ -114,7 +111,7 @@ impl Checker<'_> {
 
 pub(super) fn run(call: &Call) -> CommandResult {
     let arg = call.only(ImportError::NoData)?;
-    let rows = read(data(arg).map_err(ImportError::Data)?, call.text("prefix"))?;
+    let rows = read(&decoded(arg).map_err(ImportError::Data)?, call.text("prefix"))?;
     check_sizes(call, &rows)?;
     let mut written = BTreeSet::new();
     for (done, Row { key, flags, value }) in rows.iter().enumerate() {
@@ -139,15 +136,14 @@ pub(super) fn run(call: &Call) -> CommandResult {
     Ok(0)
 }
 
-fn read(bytes: Vec<u8>, prefix: &str) -> Result<Vec<Row>, ImportError> {
-    let text = decode_text(bytes).map_err(|reason| ImportError::Encoding { reason })?;
-    let mut checker = Checker { text: &text, found: Problems { first: Vec::new(), count: 0 } };
+fn read(text: &str, prefix: &str) -> Result<Vec<Row>, ImportError> {
+    let mut checker = Checker { text, found: Problems { first: Vec::new(), count: 0 } };
     let mut rows = Vec::new();
     let each = |item| {
         let row = row(item, prefix, &mut checker);
         rows.extend((checker.found.count == 0).then_some(row));
     };
-    syntax::json_items(&text, each)?;
+    syntax::json_items(text, each)?;
     if checker.found.count == 0 { Ok(rows) } else { Err(ImportError::Entries(checker.found)) }
 }
 

@@ -33,8 +33,8 @@ pub(super) fn login(call: &Call) -> CommandResult {
     if !matches!(call.text("type"), "" | uwasa_catalog::jwt::TYPE) {
         return Err(LoginError::Type(call.text("type").to_owned()).into());
     }
-    let bearer = String::from_utf8_lossy(&text::data(&format!("@{source}"))?).into_owned();
-    let bearer = bearer.trim_start_matches('\u{feff}').trim();
+    let bearer = text::decoded(&format!("@{source}"))?;
+    let bearer = bearer.trim();
     if bearer.is_empty() {
         return Err(LoginError::NoBearer(source.to_owned()).into());
     }

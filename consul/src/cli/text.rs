@@ -5,6 +5,7 @@ use std::io::{self, Read};
 
 use uwasa_agent::file::Kind;
 use uwasa_agent::go::errors::os_text;
+use uwasa_platform::encoding::{NotText, decode};
 
 /// Spaces between a name and its value.
 const GAP: usize = 6;
@@ -18,6 +19,8 @@ pub(super) enum DataError {
     Stdin(io::Error),
     #[error("Failed to read file: open {path}: {}", os_text(error))]
     File { path: String, error: io::Error },
+    #[error("Failed to read {name}: {error}")]
+    Encoding { name: String, error: NotText },
 }
 
 /// Formats names and values in two aligned columns.
@@ -47,6 +50,16 @@ pub(super) fn data(arg: &str) -> Result<Vec<u8>, DataError> {
         }
         None => Ok(arg.as_bytes().to_vec()),
     }
+}
+
+/// [`data`] that is text, such as rules or a token.
+///
+/// # Errors
+/// It cannot be read or decoded.
+pub(super) fn decoded(arg: &str) -> Result<String, DataError> {
+    // An argument without `@` always decodes, so the error never quotes a secret.
+    let name = arg.strip_prefix('@').unwrap_or("stdin");
+    decode(&data(arg)?).map_err(|error| DataError::Encoding { name: name.to_owned(), error })
 }
 
 fn read_file(path: &str) -> io::Result<Vec<u8>> {

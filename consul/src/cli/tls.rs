@@ -1,6 +1,6 @@
 //! `tls`: a certificate authority, and certificates for agents.
 
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{self, Write as _};
 use std::net::IpAddr;
 use std::path::Path;
@@ -10,6 +10,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
     GeneralSubtree, IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
 };
+use uwasa_agent::file::read_text;
 use uwasa_agent::go::errors::os_text;
 use uwasa_platform_runtime::files;
 
@@ -161,7 +162,7 @@ pub(super) fn certificate(call: &Call) -> CommandResult {
     let (ca, ca_key) = (path("ca", "ca"), path("key", "ca-key"));
     let read = |what, path: &str| {
         let failed = |error| CertificateError::Read { what, path: path.to_owned(), error };
-        fs::read_to_string(path).map_err(failed)
+        read_text(Path::new(path)).map_err(|error| failed(error.into()))
     };
     let (ca_text, key_text) = (read("CA", &ca)?, read("CA key", &ca_key)?);
     if kind == "server" {

@@ -1,10 +1,9 @@
 //! Loads the configuration from the command line and its files.
 
-use std::io;
 use std::path::Path;
 
 use serde_json::{Map, Value};
-use uwasa_agent::file::{ReadError, read_bytes};
+use uwasa_agent::file::{ReadError, read_text};
 use uwasa_catalog::fields::Fields;
 use uwasa_config::consul::file::{self, File};
 use uwasa_config::files::{self, Select, Source, Unread};
@@ -148,7 +147,7 @@ fn sources(paths: &[String], format: &str) -> impl Iterator<Item = Source<ReadEr
         "" => Select::Matching(|path| file::format_of(path).is_some()),
         _ => Select::Matching(|_| true),
     };
-    files::load(paths, select, read_bytes)
+    files::load(paths, select, read_text)
 }
 
 /// Parses a file in `format`; if that is empty, in the format of its name, or else as JSON. `None` if it is skipped.
@@ -182,9 +181,6 @@ fn readable(
         Err(Unread::Open(error) | Unread::List(error)) => Err(ConfigError::Open { path, error }),
         Err(Unread::Read(ReadError::Open(error) | ReadError::Read(error))) => {
             Err(ConfigError::Read { path, error })
-        }
-        Err(Unread::Encoding(reason)) => {
-            Err(ConfigError::Read { path, error: io::Error::other(reason) })
         }
     }
 }

@@ -21,7 +21,7 @@ use uwasa_agent::config::interface::Interfaces;
 use uwasa_agent::daemon::service;
 use uwasa_agent::descriptors;
 use uwasa_agent::driver::FlightGuard;
-use uwasa_agent::file::{ReadError, read_text, write_atomically};
+use uwasa_agent::file::{ReadError, read_bytes, write_atomically};
 use uwasa_agent::go::errors::os_text;
 use uwasa_catalog::agent::{ClusterError, Settings, outcome};
 use uwasa_catalog::entry::Peer;
@@ -29,6 +29,7 @@ use uwasa_catalog::http::RequestContext;
 use uwasa_catalog::rpc::{Credential, RpcRequest};
 use uwasa_catalog::server;
 use uwasa_catalog::storage::Files;
+use uwasa_platform::encoding;
 use uwasa_platform_runtime::signal::Listener;
 
 use crate::agent::events::Events;
@@ -297,12 +298,13 @@ fn identity(config: &Config) -> Result<NodeIdentity, DaemonError> {
     let path = Path::new(&config.data_dir).join("node-id");
     // A new id would make this another node: that is for the operator to decide.
     let refused = |why: &str| DaemonError::ReadNodeId { path: path.clone(), why: why.to_owned() };
-    match read_text(&path) {
-        Ok(text) => {
+    match read_bytes(&path) {
+        Ok(bytes) => {
             let why = format!(
                 "it holds no UUID (`consul catalog nodes -detailed` on another agent shows that of {})",
                 config.node
             );
+            let text = encoding::decode(&bytes).map_err(|_| refused(&why))?;
             let kept = uuid::Uuid::try_parse(text.trim()).map_err(|_| refused(&why))?;
             return Ok(NodeIdentity { id: kept.to_string(), address });
         }

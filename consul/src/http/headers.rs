@@ -18,7 +18,7 @@ pub(super) fn with_date<T>(read: impl FnOnce(&HeaderValue) -> T) -> T {
     DATE.with_borrow_mut(|(second, date)| {
         let now = clock::wall();
         if std::mem::replace(second, now.as_secs()) != now.as_secs()
-            && let Ok(formatted) = httpdate::fmt_http_date(UNIX_EPOCH + now).try_into()
+            && let Ok(formatted) = clock::http(UNIX_EPOCH + now).try_into()
         {
             *date = formatted;
         }

@@ -7,7 +7,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use uwasa_agent::file::{ReadError, read_text, write_atomically};
+use uwasa_agent::file::{read_bytes, write_atomically};
 use uwasa_catalog::agent::KNOWN_SERVERS_FILE;
 use uwasa_catalog::local::takeover::{Problem, Takeover};
 use uwasa_catalog::local::{Item, Record};
@@ -106,12 +106,8 @@ pub(crate) fn read(data_dir: &Path) -> Result<Found, Error> {
     let (mut takeover, mut problems) = (Takeover::default(), Vec::new());
     for (name, take) in kinds {
         for path in files(&data_dir.join(name))? {
-            let text =
-                read_text(&path).map_err(|(ReadError::Open(error) | ReadError::Read(error))| {
-                    failed("read", &path)(error)
-                })?;
-            problems
-                .extend(take(&mut takeover, text.as_bytes()).err().map(|problem| (path, problem)));
+            let bytes = read_bytes(&path).map_err(|error| failed("read", &path)(error.into()))?;
+            problems.extend(take(&mut takeover, &bytes).err().map(|problem| (path, problem)));
         }
     }
     Ok(Found { records: takeover.into_records().collect(), problems })

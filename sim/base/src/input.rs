@@ -1,4 +1,4 @@
-//! Files that users name: read within bounds, and as text in whatever encoding says its name.
+//! Files that users name: read within bounds, as bytes or as text.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -7,6 +7,7 @@ use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
 use thiserror::Error;
+use uwasa_platform::encoding::{NotText, decode};
 
 /// Most bytes of a scenario, a capsule, or another file that people write: a hundred thousand nodes by name take a tenth.
 pub(crate) const TEXT_MAX: u64 = 64 << 20;
@@ -34,19 +35,9 @@ pub enum InputError {
     /// A pipe or device that says nothing.
     #[error("no data arrived for {0} s: write to the pipe, or specify a file")]
     Silent(u64),
-    /// Its bytes are in an encoding that could be one of many.
-    #[error(
-        "it is not UTF-8: line {line} has the byte 0x{byte:02X}, as in Latin-1 or another old code page: save it as UTF-8"
-    )]
-    Encoding {
-        /// The first line that is wrong.
-        line: usize,
-        /// The first byte that is.
-        byte: u8,
-    },
     /// Its bytes are no text.
-    #[error("it is not text{0}: specify a UTF-8 text file")]
-    Binary(&'static str),
+    #[error("{0}")]
+    Encoding(#[from] NotText),
 }
 
 impl From<InputError> for io::Error {
@@ -123,7 +114,12 @@ fn send_pieces(path: &Path, sender: &SyncSender<io::Result<Vec<u8>>>) {
 
 /// The text of a file, at most `TEXT_MAX` bytes.
 pub fn text(path: &Path) -> Result<String, InputError> {
-    decoded(bytes(path, TEXT_MAX)?)
+    text_within(path, TEXT_MAX)
+}
+
+/// The text of a file of at most `most` bytes.
+pub fn text_within(path: &Path, most: u64) -> Result<String, InputError> {
+    Ok(decode(&bytes(path, most)?)?)
 }
 
 /// Says that a file has a format that this program does not read.
@@ -139,68 +135,9 @@ pub fn other_version(found: u32, known: u32) -> String {
     }
 }
 
-/// UTF-8 with or without a byte-order mark, and UTF-16, which the mark or the zeros of its ASCII characters tell.
-fn decoded(bytes: Vec<u8>) -> Result<String, InputError> {
-    match bytes.as_slice() {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            Err(InputError::Binary(", or it is UTF-32"))
-        }
-        [0xff, 0xfe, ..]
-        | [0xfe, 0xff, ..]
-        | [1..=255, 0, 1..=255, 0, ..]
-        | [0, 1..=255, 0, 1..=255, ..] => uwasa_core::encoding::decode(bytes)
-            .map_err(|_| InputError::Binary(", or it is corrupt UTF-16")),
-        all if all.contains(&0) => Err(InputError::Binary("")),
-        _ => utf8(bytes),
-    }
-}
-
-fn utf8(bytes: Vec<u8>) -> Result<String, InputError> {
-    let text = String::from_utf8(bytes).map_err(|error| {
-        let (valid, bytes) = (error.utf8_error().valid_up_to(), error.as_bytes());
-        let line = bytes.iter().take(valid).filter(|byte| **byte == b'\n').count() + 1;
-        InputError::Encoding { line, byte: bytes.get(valid).copied().unwrap_or_default() }
-    })?;
-    Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const TEXT: &str = "title = \"噂 µ\"\nnodes = 3\n";
-
-    fn pairs(unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
-        TEXT.encode_utf16().flat_map(unit).collect()
-    }
-
-    #[test]
-    fn encodings_that_say_their_name_are_read() {
-        let marked = |mark: &[u8], rest: &[u8]| [mark, rest].concat();
-        for bytes in [
-            TEXT.into(),
-            marked(b"\xef\xbb\xbf", TEXT.as_bytes()),
-            marked(b"\xff\xfe", &pairs(u16::to_le_bytes)),
-            marked(b"\xfe\xff", &pairs(u16::to_be_bytes)),
-            pairs(u16::to_le_bytes),
-            pairs(u16::to_be_bytes),
-        ] {
-            assert_eq!(decoded(bytes.clone()).expect("a text"), TEXT, "{bytes:?}");
-        }
-    }
-
-    #[test]
-    fn other_encodings_are_refused_with_what_to_do() {
-        for (bytes, part) in [
-            (&b"a = 1\nb = \"caf\xe9\"\n"[..], "line 2 has the byte 0xE9, as in Latin-1"),
-            (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
-            (b"\xff\xfea\0b", "corrupt UTF-16"),
-            (b"\x7fELF\x02\x01\0\0\0", "it is not text: specify a UTF-8 text file"),
-        ] {
-            let error = decoded(bytes.into()).expect_err(part).to_string();
-            assert!(error.contains(part), "{error}");
-        }
-    }
 
     #[test]
     fn folders_and_endless_files_are_refused_soon() {

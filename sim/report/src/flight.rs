@@ -67,20 +67,8 @@ impl Summary {
 
 /// `2026-12-26 13:00:01.250 UTC`.
 fn utc(unix_ms: u64) -> String {
-    let time = tz::UtcDateTime::from_timespec(i64::try_from(unix_ms / 1_000).unwrap_or(0), 0);
-    time.map_or_else(
-        |_| "an invalid time".to_owned(),
-        |it| {
-            let date = format!("{}-{:02}-{:02}", it.year(), it.month(), it.month_day());
-            format!(
-                "{date} {:02}:{:02}:{:02}.{:03} UTC",
-                it.hour(),
-                it.minute(),
-                it.second(),
-                unix_ms % 1_000
-            )
-        },
-    )
+    let time = i64::try_from(unix_ms).ok().and_then(chrono::DateTime::from_timestamp_millis);
+    time.map_or_else(|| "an invalid time".to_owned(), |it| it.format("%F %T%.3f UTC").to_string())
 }
 
 /// Writes the report into `out`, and returns the files.

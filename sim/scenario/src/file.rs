@@ -30,8 +30,7 @@ impl Library {
                 InputError::System(_)
                 | InputError::Long(_)
                 | InputError::Silent(_)
-                | InputError::Encoding { .. }
-                | InputError::Binary(_) => String::new(),
+                | InputError::Encoding(_) => String::new(),
             };
             let message = format!("{}: cannot be read: {error}{remedy}", file.display());
             ScenarioErrors { file: file.to_owned(), messages: vec![shown(&message, "").into()] }

@@ -44,7 +44,8 @@ fn a_scenario_means_the_same_in_every_encoding_that_says_its_name() {
     assert!(said.iter().all(|one| *one == said[0]), "{said:?}");
     fs::write(dir.join("old.toml"), b"title = \"Gr\xfc\xdfe\"\n").expect("a scenario");
     assert!(
-        refused(&dir, &["run", "old.toml"]).contains("line 1 has the byte 0xFC, as in Latin-1")
+        refused(&dir, &["run", "old.toml"])
+            .contains("old.toml: cannot be read: line 1 is not valid text")
     );
 }
 

@@ -13,7 +13,7 @@ const ORDERS: [(&str, &str); 6] = [
     (
         "uwasa_core",
         "time,timers,rng,math,ids,idmap,config,keyring,tags,text,command,event,trace,stats,coordinate,\
-         duration,snapshot,retry,unpack,collections,encoding,paged \
+         duration,snapshot,retry,unpack,collections,paged \
          msg wire sampler note pool queue layer swim serf io node why recording sweeps internal",
     ),
     (

@@ -3,9 +3,10 @@
 use serde_json::{Value, json};
 
 use super::show::Printer;
-use super::{AclError, Kind, template, text_of};
+use super::{AclError, Kind, template};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::error::CliError;
+use crate::cli::text;
 
 /// A list of links: its field, its flags, and the flag of `token update` that adds to it instead of replacing it.
 const LINKS: [(&str, &[&str], &str); 4] = [
@@ -61,7 +62,7 @@ fn fill(call: &Call, kind: Kind, object: &mut Value) -> Result<bool, CliError> {
         return Ok(add_links(call, kind, "", object)?);
     }
     if call.has("rules") {
-        object["Rules"] = text_of("-rules", call.text("rules"))?.into();
+        object["Rules"] = text::decoded(call.text("rules"))?.into();
     }
     if call.has("valid-datacenter") {
         object["Datacenters"] = call.list("valid-datacenter").into();

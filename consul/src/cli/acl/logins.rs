@@ -3,9 +3,10 @@
 use serde_json::{Value, json};
 
 use super::show::{Printer, plain};
-use super::{AclError, Kind, text_of};
+use super::{AclError, Kind};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::error::CliError;
+use crate::cli::text;
 use crate::console::say;
 
 /// The flags that set a text, each with its field.
@@ -46,8 +47,7 @@ fn fill(call: &Call, kind: Kind, object: &mut Value, fixed: &str) -> Result<(), 
         object["MaxTokenTTL"] = call.number("max-token-ttl").into();
     }
     if call.has("config") {
-        let text = text_of("-config", call.text("config"))?;
-        let parsed = serde_json::from_str(text.trim_start_matches('\u{feff}'));
+        let parsed = serde_json::from_str(&text::decoded(call.text("config"))?);
         object["Config"] = parsed.map_err(AclError::Config)?;
     }
     Ok(())

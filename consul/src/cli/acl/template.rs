@@ -6,10 +6,11 @@ use serde_json::{Map, Value, json};
 use uwasa_catalog::syntax::{self, Entry, Node};
 
 use super::show::{Printer, plain};
-use super::{AclError, Kind, text_of};
+use super::{AclError, Kind};
 use crate::cli::api::{parse, path};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::error::{CliError, Context as _};
+use crate::cli::text;
 use crate::console::say;
 
 const FIELD: &str = "TemplatedPolicies";
@@ -64,7 +65,7 @@ fn links(call: &Call, name_flag: &str, file_flag: &str) -> Result<Vec<Value>, Cl
         _ => return Err(AclError::OneTemplate(name_flag.to_owned(), file_flag.to_owned()).into()),
     }
     for file in call.list(file_flag) {
-        let text = text_of("The file of templated policies", &format!("@{file}"))?;
+        let text = text::decoded(&format!("@{file}"))?;
         let root =
             syntax::hcl(&text).map_err(|error| AclError::TemplateSyntax(file.to_owned(), error))?;
         links.extend(links_of_file(&root).ok_or_else(|| AclError::TemplateFile(file.to_owned()))?);

@@ -26,7 +26,7 @@ pub(super) fn is_one(path: &Path) -> bool {
 
 /// Whether a file that is no recording is no text either.
 pub(super) fn is_other_binary(path: &Path) -> bool {
-    path.is_file() && matches!(input::text(path), Err(input::InputError::Binary(_)))
+    path.is_file() && matches!(input::text(path), Err(input::InputError::Encoding(_)))
 }
 
 /// Replays the recording, and writes its report into a directory in `out`.

@@ -51,7 +51,8 @@ pub(super) fn replay(args: &ReplayArgs, program: &Program, console: &mut Console
     // Read once: a pipe has no second time.
     let text = match program.library.read(&args.file) {
         Ok(text) => text,
-        Err(_) if flight::is_other_binary(&args.file) => {
+        Err(errors) if flight::is_other_binary(&args.file) => {
+            console.errors(&errors.to_string());
             console.error(format!(
                 "{}: is neither text nor a flight recording: specify a scenario, a capsule or the file of -flight-recorder, uncompressed",
                 args.file.display()

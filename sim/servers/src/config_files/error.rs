@@ -14,8 +14,6 @@ use super::sources::Sign;
 pub(crate) enum ConfigError {
     #[error("{}: cannot be read: {error}", path.display())]
     Read { path: PathBuf, error: InputError },
-    #[error("{}: cannot be read: {reason}", path.display())]
-    Encoding { path: PathBuf, reason: String },
     #[error("{}: has no .json or .hcl file: name the agent's configuration directory", .0.display())]
     EmptyDirectory(PathBuf),
     #[error("{}: is TOML, not an agent's JSON or HCL: name a scenario without --config-file", .0.display())]

@@ -25,7 +25,7 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Source>, ConfigError> {
             return Err(ConfigError::Toml(named.clone()));
         }
         let before = sources.len();
-        let read = |path: &Path| input::bytes(path, files::BYTES_MAX);
+        let read = |path: &Path| input::text_within(path, files::BYTES_MAX);
         for files::Source { path, is_found, text } in files::load(&[named], either, read) {
             match text {
                 Ok(text) => sources.push(Source { path, is_found, text }),
@@ -34,9 +34,6 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<Source>, ConfigError> {
                     return Err(ConfigError::Read { path, error: error.into() });
                 }
                 Err(Unread::Read(error)) => return Err(ConfigError::Read { path, error }),
-                Err(Unread::Encoding(reason)) => {
-                    return Err(ConfigError::Encoding { path, reason });
-                }
             }
         }
         if sources.len() == before {

@@ -130,14 +130,20 @@ fn the_commands_manage_logins_which_pass_through_a_backup_for_consul() {
         let done = command.env("CONSUL_HTTP_ADDR", format!("{}:8500", agent.ip)).output().unwrap();
         (done.status.success(), String::from_utf8([done.stdout, done.stderr].concat()).unwrap())
     };
-    std::fs::write(dir.join("config.json"), with_pem()["Config"].to_string()).unwrap();
-    std::fs::write(
-        dir.join("jwt"),
-        format!("{}\n", identities()["jwts"]["RS256"].as_str().unwrap()),
-    )
-    .unwrap();
+    // The files are saved as `>` does in Windows PowerShell.
+    let save = |name: &str, text: &str| {
+        let marked = format!("\u{feff}{text}\r\n");
+        let bytes: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(dir.join(name), bytes).unwrap();
+    };
+    save("config.json", &with_pem()["Config"].to_string());
+    save("jwt", identities()["jwts"]["RS256"].as_str().unwrap());
+    save("rules.hcl", r#"key "噂" { policy = "read" }"#);
+    std::fs::write(dir.join("unmarked.hcl"), b"a\0c\0l\0").unwrap();
     let login = "login -method=jobs -bearer-token-file=jwt -meta=job=shop -token-sink-file";
     for (line, succeeds, told) in [
+        ("acl policy create -name=wide -rules=@rules.hcl", true, "Rules:\nkey \"噂\""),
+        ("acl policy create -name=bad -rules=@unmarked.hcl", false, "unmarked.hcl: line 1 is not"),
         ("acl auth-method create -name=jobs -type=jwt -config=config.json", false, "-config=@FILE"),
         ("acl auth-method create -name=jobs -type=kubernetes -config={}", false, "use jwt"),
         (
