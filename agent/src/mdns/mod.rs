@@ -1,6 +1,9 @@
 //! Discovery by multicast DNS: what is announced, what is asked, and the tasks that do it.
 //!
 //! Each agent answers questions about its cluster on port 5353, and asks who else is there, at start and every minute.
+//!
+//! The crate `mdns-sd` (0.23) cannot replace this module. It announces an address only on an interface in the same subnet, so Serf does
+//! not find an agent whose `-advertise` address lies in another one.
 
 mod browse;
 mod name;
