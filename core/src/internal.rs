@@ -81,12 +81,7 @@ pub fn deliver_own_messages(node: &mut Node, cx: &mut Cx<'_>) {
 
 /// Tells the [`frames::cost`] of the messages that the application has not read yet. Senders wait from [`RECEIVER_ROOM`] on.
 pub fn set_application_backlog(outbox: &mut Outbox, backlog: u64) {
-    outbox.application.backlog = backlog;
-}
-
-/// Makes a node refuse lasting connections as 0.1.6 does, so that simulations run the exchange with earlier releases.
-pub fn receive_as_0_1_6(outbox: &mut Outbox, is_on: bool) {
-    outbox.application.is_of_0_1_6 = is_on;
+    outbox.application_backlog = backlog;
 }
 
 /// How long the leave of an embedded member waits for its flush.

@@ -191,16 +191,8 @@ pub struct Outbox {
     messages: Option<VecDeque<Message>>,
     /// The cost of `messages`.
     messages_cost: u64,
-    pub(crate) application: Application,
-}
-
-/// What the driver has said about the application that takes messages.
-#[derive(Debug, Default)]
-pub(crate) struct Application {
-    /// The cost of the messages that it has not read yet.
-    pub(crate) backlog: u64,
-    /// The node answers greetings as 0.1.6 does.
-    pub(crate) is_of_0_1_6: bool,
+    /// The cost of the messages that the application has not read yet, as the driver has last reported it.
+    pub(crate) application_backlog: u64,
 }
 
 /// A message from the application of another member.
@@ -305,7 +297,7 @@ impl Outbox {
 
     /// The cost of the messages that the application has not read, including those that the driver has not taken yet.
     pub(crate) fn message_backlog(&self) -> u64 {
-        self.application.backlog + self.messages_cost
+        self.application_backlog + self.messages_cost
     }
 
     pub(crate) fn accepts_messages(&self) -> bool {

@@ -344,18 +344,6 @@ async fn a_restart_is_told_and_the_keyring_file_wins_over_the_first_key() {
 }
 
 #[tokio::test]
-async fn the_first_form_of_message_86_is_read() {
-    let (node, mut events) = start(Node::builder("b").bind(([127, 0, 0, 1], 0))).await;
-    let mut stream = std::net::TcpStream::connect(node.addr()).unwrap();
-    let bytes = b"\x08\x81\xaaUserMsgLen\x10\x56\x01a\x01b\0\0\0\x01x\0\0\0\x02yz";
-    std::io::Write::write_all(&mut stream, bytes).unwrap();
-    for sent in [&b"x"[..], b"yz"] {
-        let event = find(&mut events, |it| matches!(it, Event::Message { .. })).await;
-        assert!(matches!(event, Event::Message { payload, .. } if *payload == *sent));
-    }
-}
-
-#[tokio::test]
 async fn names_of_reaped_members_do_not_fill_the_table() {
     let quick = [
         ("reap_interval", "10ms"),

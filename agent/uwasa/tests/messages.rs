@@ -3,21 +3,18 @@
 #[path = "messages/budget.rs"]
 mod budget;
 
-use std::io::{ErrorKind, Read as _, Write as _};
-use std::net::{Shutdown, TcpStream};
+use std::io::ErrorKind;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tracing::span;
 use uwasa::{Application, Builder, Context, Event, Events, Node};
 
 const LONG: Duration = Duration::from_secs(60);
-/// A stream from "a" to "b" without payloads, and how the two answers to it end. A sender of 0.1.6 reads only that.
-const QUESTION: &[u8] = b"\x08\x81\xaaUserMsgLen\x05\x56\x01a\x01b";
-const READY: &[u8] = b"\xa5SeqNo\x00";
-const BUSY: &[u8] = b"\xa5SeqNo\x01";
 
 fn builder(name: &str) -> Builder {
     Node::builder(name).bind(([127, 0, 0, 1], 0)).setting("compression", false)
@@ -44,16 +41,12 @@ async fn read_messages(events: &mut Events, mut count: usize) -> Vec<Event> {
     others
 }
 
-/// What the member answers to these bytes.
-async fn exchange(node: &Node, bytes: &'static [u8]) -> std::io::Result<Vec<u8>> {
-    let addr = node.addr();
-    let exchange = move || {
-        let (mut stream, mut reply) = (TcpStream::connect(addr)?, Vec::new());
-        stream.write_all(bytes)?;
-        _ = stream.shutdown(Shutdown::Write);
-        stream.read_to_end(&mut reply).map(|_| reply)
-    };
-    tokio::task::spawn_blocking(exchange).await.expect("it does not panic")
+/// Sends these bytes and finishes the stream, as members before 0.1.7 do, and reads the answer to its end.
+async fn exchange(node: &Node, bytes: &[u8]) -> std::io::Result<Vec<u8>> {
+    let (mut stream, mut reply) = (TcpStream::connect(node.addr()).await?, Vec::new());
+    stream.write_all(bytes).await?;
+    _ = stream.shutdown().await;
+    stream.read_to_end(&mut reply).await.map(|_| reply)
 }
 
 #[tokio::test]
@@ -72,27 +65,76 @@ async fn messages_do_not_count_towards_the_events_that_may_wait() {
 
 #[tokio::test]
 async fn a_reader_that_is_behind_makes_its_sender_wait_and_misses_nothing() {
-    let (a, b, mut events) = pair().await;
-    assert!(exchange(&b, QUESTION).await.unwrap().ends_with(READY));
+    let (a, _b, mut events) = pair().await;
     // Fourteen fill the reader, and four wait at the sender.
     let payload = vec![0; 4 << 20];
     for _ in 0..18 {
         timeout(LONG, a.send("b", &payload)).await.unwrap().unwrap();
     }
-    assert!(exchange(&b, QUESTION).await.unwrap().ends_with(BUSY));
     timeout(Duration::from_millis(300), a.send("b", &payload)).await.unwrap_err();
     read_messages(&mut events, 18).await;
     assert_eq!(a.leave_within(LONG).await, 0);
 }
 
 #[tokio::test]
-async fn a_stream_whose_messages_were_not_taken_does_not_end_like_a_receipt() {
-    let (b, _) = builder("b").start().await.unwrap();
-    let whole = b"\x08\x81\xaaUserMsgLen\x0a\x56\x01a\x01b\0\0\0\x01x";
-    assert_eq!(exchange(&b, whole).await.unwrap(), b"");
-    let misdirected = b"\x08\x81\xaaUserMsgLen\x0a\x56\x01a\x01c\0\0\0\x01x";
-    for bytes in [&whole[..20], misdirected] {
+async fn a_stream_with_a_batch_of_0_1_6_does_not_end_like_a_receipt() {
+    let warnings = Warnings::collect();
+    let (b, mut events) = builder("b").start().await.unwrap();
+    let whole = b"\x08\x81\xaaUserMsgLen\x0a\x56\x01x\x01b\0\0\0\x01x";
+    let misdirected = b"\x08\x81\xaaUserMsgLen\x0a\x56\x01x\x01c\0\0\0\x01x";
+    for bytes in [whole, &whole[..20], misdirected] {
         assert_eq!(exchange(&b, bytes).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    }
+    assert!(warnings.has("Refusing the messages of x: ", "Upgrade it to 0.1.7"));
+    b.send("b", "first").await.unwrap();
+    assert_eq!(message(&mut events).await, ("b".into(), b"first".into()));
+}
+
+/// A sender of 0.1.6 clears its count of failed attempts after the numbers 0 and 1, so it would never give up.
+#[tokio::test]
+async fn the_greeting_of_0_1_6_gets_an_answer_that_it_counts_as_a_failure() {
+    let warnings = Warnings::collect();
+    let (b, _) = builder("b").start().await.unwrap();
+    let (mut stream, mut reply) = (TcpStream::connect(b.addr()).await.unwrap(), Vec::new());
+    stream.write_all(b"\x08\x81\xaaUserMsgLen\x05\x56\x01y\x01b").await.unwrap();
+    while !reply.ends_with(b"\xa5SeqNo") {
+        reply.push(stream.read_u8().await.unwrap());
+    }
+    assert_eq!(stream.read_u8().await.unwrap(), 2);
+    stream.shutdown().await.unwrap();
+    let end = stream.read_to_end(&mut reply).await;
+    assert_eq!(end.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    assert!(warnings.has("Refusing the messages of y: ", "Upgrade it to 0.1.7"));
+}
+
+#[tokio::test]
+async fn messages_to_a_member_without_a_welcome_are_given_up_with_the_advice_to_upgrade() {
+    let warnings = Warnings::collect();
+    // A member of 0.1.6 acks the greeting, and an earlier one only finishes the stream.
+    for (name, answer) in [("six", &b"\x02\x81\xa5SeqNo\x00"[..]), ("five", b"")] {
+        let (b, mut events) = builder("b").start().await.unwrap();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // The old member introduces itself with an empty message that names the listener's address.
+        let len = u8::try_from(name.len()).unwrap();
+        let greeting =
+            [&b"\x08\x81\xaaUserMsgLen"[..], &[len + 4, 0x56, len], name.as_bytes(), b"\x01b"];
+        let port = listener.local_addr().unwrap().port().to_be_bytes();
+        let frames = [&b"\x01\0\0\0\x06"[..], &port, b"\x7f\0\0\x01\x03\0\0\0\0"];
+        let mut introduction = TcpStream::connect(b.addr()).await.unwrap();
+        introduction.write_all(&greeting.concat()).await.unwrap();
+        introduction.read_u8().await.unwrap();
+        introduction.write_all(&frames.concat()).await.unwrap();
+        assert_eq!(message(&mut events).await.0, name);
+
+        b.send(name, [0; 2_000]).await.unwrap();
+        for _ in 0..2 {
+            let (mut stream, _) = timeout(LONG, listener.accept()).await.unwrap().unwrap();
+            stream.read_u8().await.unwrap();
+            stream.write_all(answer).await.unwrap();
+            _ = stream.shutdown().await;
+            _ = stream.read_to_end(&mut Vec::new()).await;
+        }
+        assert!(warnings.has(&format!("Giving up 1 message to {name}: "), "upgrade it to 0.1.7"));
     }
 }
 
@@ -147,9 +189,28 @@ async fn an_endless_exchange_with_oneself_lets_a_paused_clock_advance() {
     timeout(Duration::from_millis(50), exchange).await.unwrap_err();
 }
 
-/// Collects the warnings of the members that the test starts.
+/// Collects the warnings of the members of all tests.
 #[derive(Clone, Default)]
 struct Warnings(Arc<Mutex<String>>);
+
+impl Warnings {
+    fn collect() -> &'static Self {
+        static ALL: LazyLock<Warnings> = LazyLock::new(|| {
+            let warnings = Warnings::default();
+            tracing::subscriber::set_global_default(warnings.clone()).expect("it is the first");
+            warnings
+        });
+        &ALL
+    }
+
+    fn has(&self, start: &str, part: &str) -> bool {
+        self.0
+            .lock()
+            .expect("no panic")
+            .lines()
+            .any(|it| it.starts_with(start) && it.contains(part))
+    }
+}
 
 impl tracing::Subscriber for Warnings {
     fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
@@ -171,8 +232,7 @@ impl tracing::Subscriber for Warnings {
 
 #[tokio::test]
 async fn messages_that_are_given_up_are_logged_and_free_their_room() {
-    let warnings = Warnings::default();
-    tracing::subscriber::set_global_default(warnings.clone()).unwrap();
+    let warnings = Warnings::collect();
     let (a, _) = builder("a").setting("tcp_timeout", "1s").start().await.unwrap();
     let (gone, _) = builder("gone").start().await.unwrap();
     while a.join([gone.addr()]).await.is_err() {}

@@ -5,7 +5,6 @@
 
 mod env;
 mod inflow;
-mod legacy;
 mod outflow;
 mod queue;
 mod receiver;
@@ -22,6 +21,7 @@ use crate::config::Config;
 use crate::event::{MemberEvent, MemberEventKind};
 use crate::io::{Cx, Message, StreamId, StreamInput};
 use crate::layer::{Send, UserSend};
+use crate::note::Note;
 use crate::stats::{DropReason, bump_by};
 use crate::time::{Instant, SECOND};
 use crate::timers::TimerKind;
@@ -33,7 +33,7 @@ pub(super) use env::{STREAM_TYPE, TYPE};
 use receiver::Receiver;
 use sender::Sender;
 pub use strangers::STRANGERS_MAX;
-use strangers::Strangers;
+use strangers::{Evidence, Strangers};
 pub use view::MessageView;
 
 /// Nothing tells the sender of a datagram that a queue on its way is full. So datagrams get only this burst and this rate, which
@@ -43,7 +43,7 @@ const DATAGRAM_BYTES_PER_SECOND: u64 = 128 << 10;
 /// All deadlines of messages share one timer. No stream has this id.
 pub(super) const TIMER: StreamId = StreamId(0);
 
-/// Whether an application message of `len` bytes may go in a datagram. Members of 0.1.4 expect at most 1,024.
+/// Whether an application message of `len` bytes may go in a datagram.
 #[must_use]
 pub fn fits_datagram(config: &Config, from: &str, to: &str, len: usize) -> bool {
     len <= config.message_bytes_max(from, to).min(1_024)
@@ -123,8 +123,7 @@ impl Node {
     }
 
     fn send_datagram(&mut self, to: &str, payload: &[u8], turn: &mut Turn<'_>) {
-        let Some(Route { addr: Some(addr), profile, .. }) = self.messages().route_to(to, turn.pool)
-        else {
+        let Some(Route { addr, profile, .. }) = self.messages().route_to(to, turn.pool) else {
             return;
         };
         let Some(mut message) = head(TYPE, turn.pool.name(self.id()), to) else { return };
@@ -140,7 +139,7 @@ impl Node {
         let me = cx.pool.name(self.id());
         let (is_own, is_short) = (to == me, fits_datagram(&self.config, me, to, payload.len()));
         let is_busy = self.streams.messages.as_ref().is_some_and(|it| it.sender.is_busy(to));
-        let may_be_datagram = is_short && !is_own && !is_busy && route.addr.is_some();
+        let may_be_datagram = is_short && !is_own && !is_busy;
         if may_be_datagram && self.admit_datagram(payload.len(), cx.now.as_nanos()) {
             return self.send_to_member(to, &payload, cx);
         }
@@ -149,7 +148,7 @@ impl Node {
                 if is_own {
                     receiver.queue_own(payload, env);
                 } else {
-                    sender.send(to, if is_short { SHORT } else { LONG }, payload, env);
+                    sender.send(to, route.addr, if is_short { SHORT } else { LONG }, payload, env);
                 }
             });
         });
@@ -240,8 +239,7 @@ impl Node {
         }
     }
 
-    /// A stream has begun with [`STREAM_TYPE`]. Returns false if it must be reset: a sender of an earlier release takes an orderly
-    /// end for a receipt.
+    /// A stream has begun with [`STREAM_TYPE`]. Returns false if the stream must be reset.
     pub(super) fn on_greeting(
         &mut self,
         id: StreamId,
@@ -249,13 +247,12 @@ impl Node {
         turn: &mut Turn<'_>,
     ) -> bool {
         let Some(from) = self.take_sender(&mut body, turn) else { return false };
-        self.with_messages(turn, |_, receiver, env| {
-            if body.is_empty() && !env.out.application.is_of_0_1_6 {
-                receiver.welcome(id, from, env);
-            } else {
-                legacy::receive(id, from, body, receiver.has_room(env), env);
-            }
-        });
+        if !body.is_empty() {
+            // Members before 0.1.7 put messages behind the names, and would take an orderly end of the stream for their receipt.
+            turn.out.note(|| Note::SenderOutdated { from: from.into() });
+            return false;
+        }
+        self.with_messages(turn, |_, receiver, env| receiver.welcome(id, from, env));
         true
     }
 
@@ -267,8 +264,9 @@ impl Node {
         turn: &mut Turn<'_>,
     ) {
         let Some(from) = self.take_sender(&mut body, turn) else { return };
-        if !env::is_alive(from, &self.swim, turn.pool) {
-            self.streams.messages.get_or_insert_default().strangers.remember(from, None, source);
+        if let Some(addr) = source.filter(|_| !env::is_alive(from, &self.swim, turn.pool)) {
+            let strangers = &mut self.streams.messages.get_or_insert_default().strangers;
+            strangers.remember(from, addr, Evidence::Source);
         }
         turn.out.message(Message { from: from.into(), payload: body.into() });
     }

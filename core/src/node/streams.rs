@@ -26,8 +26,6 @@ use crate::wire::swim;
 const PUSH_PULLS_MAX: usize = 127;
 /// Bytes of incomplete messages kept over all streams that peers opened.
 const BUFFERED_BYTES_MAX: usize = 256 * 1_024 * 1_024;
-/// So many further bytes renew the deadline of a stream that may carry the messages of an earlier release. A mere trickle does not.
-const PROGRESS_BYTES: usize = 1_024;
 
 impl Node {
     pub(super) fn dial_ping(
@@ -264,12 +262,6 @@ impl Node {
         let read = session.reader.push_cached(bytes, &rules, &mut turn.scratch.cache);
         self.streams.buffered += session.reader.buffered();
         self.streams.buffered -= before;
-        // Encryption hides the type of a message until its end, so this holds for all that peers send.
-        let has_progressed = session.role == Role::Inbound
-            && session.reader.buffered() / PROGRESS_BYTES > before / PROGRESS_BYTES;
-        if has_progressed && turn.out.accepts_messages() {
-            self.renew_deadline(id);
-        }
         let read = match read.transpose() {
             None if self.streams.buffered > BUFFERED_BYTES_MAX => {
                 let (reason, text) = (DropReason::StreamsFull, "too many unfinished messages");

@@ -68,16 +68,18 @@ impl Driver {
                 return self.on_stream_event(StreamEvent::Failed { id, error }, &mut []);
             }
         };
-        if link.is_over() {
-            self.streams.links.open.remove(&id);
-        }
         let mut flow = Flow::On;
         if is_drained && self.node.messages().awaits_drain(id) {
             flow =
                 self.call_node(&|node, cx| internal::stream_drained(node, id, cx), &|_, _, _| ());
         }
         match bytes.filter(|_| flow == Flow::On) {
-            Some([]) => self.feed(Input::Stream { id, event: StreamInput::Finished }),
+            Some([]) => {
+                let flow = self.feed(Input::Stream { id, event: StreamInput::Finished });
+                // A node that has shut down no longer resets the connection, whose end would then be read again and again.
+                self.streams.links.open.remove(&id);
+                flow
+            }
             Some(bytes) => self.feed(Input::Stream { id, event: StreamInput::Data(bytes) }),
             None => flow,
         }

@@ -439,7 +439,7 @@ impl Driver {
                 }
                 self.narrator.counters.tcp_accept.increment(1);
                 if self.listener.is_some() {
-                    // A sender of an earlier release takes an orderly end for a receipt.
+                    // A sender before 0.1.7 would take an orderly end for the receipt of messages that this node refuses.
                     reset_on_close(&stream, true);
                 }
                 let id = self.streams.accept(stream, from);

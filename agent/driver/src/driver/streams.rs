@@ -255,8 +255,8 @@ impl Streams {
                 }
                 self.links.entry(id).send(bytes);
             }
-            StreamAction::Finish => self.links.entry(id).finish(),
-            StreamAction::Reset => {
+            // The node ends these connections only by a reset, because their frames carry the receipts.
+            StreamAction::Finish | StreamAction::Reset => {
                 self.links.open.remove(&id);
                 self.open.remove(&id);
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::strangers::Strangers;
+use super::strangers::{Evidence, Strangers};
 use crate::command::JoinFailure;
 use crate::config::Config;
 use crate::io::{Message, Outbox, StreamId};
@@ -35,8 +35,11 @@ pub(in crate::node) const TYPE: u8 = 0x55;
 pub(in crate::node) const STREAM_TYPE: u8 = 0x56;
 /// What a datagram counts for besides its payload.
 pub(super) const DATAGRAM_OVERHEAD: usize = 128;
-/// The sequence number of an ack that says that the application has no room. Other acks have 0.
+/// The sequence number of the ack with which a receiver that has too many connections tells a sender to come back.
 pub(super) const BUSY: u32 = 1;
+/// The sequence number of an ack with a welcome. A sender of 0.1.6 takes 0 for an invitation to send messages that this node refuses,
+/// and would try forever. With this number it counts a failed attempt, and so gives up. Later senders ignore the number.
+pub(super) const WELCOME: u32 = 2;
 /// The timer looks at every connection, so timeouts that are closer together than this share one run.
 pub(super) const TICK: Duration = Duration::from_millis(5);
 
@@ -60,8 +63,7 @@ pub(super) struct Env<'a> {
 /// Where the messages for a name go.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Route {
-    /// A stranger of an earlier release has none until gossip introduces it.
-    pub(super) addr: Option<SocketAddr>,
+    pub(super) addr: SocketAddr,
     pub(super) profile: Option<ProfileId>,
     /// It is listed as alive, or has sent a message since gossip last had news of it.
     pub(super) is_alive: bool,
@@ -75,7 +77,7 @@ impl Route {
         strangers: Option<&Strangers>,
     ) -> Option<Self> {
         let listed = pool.find(name).and_then(|it| swim.record(it)).map(|record| Self {
-            addr: Some(pool.profile(record.profile).socket_addr()),
+            addr: pool.profile(record.profile).socket_addr(),
             profile: Some(record.profile),
             is_alive: record.status == MemberStatus::Alive,
         });
@@ -83,8 +85,11 @@ impl Route {
             return listed;
         }
         let Some(stranger) = strangers.and_then(|it| it.get(name)) else { return listed };
-        let addr = stranger.addr().or(listed.and_then(|it| it.addr));
-        Some(Self { addr, profile: listed.and_then(|it| it.profile), is_alive: true })
+        Some(Self {
+            addr: stranger.addr,
+            profile: listed.and_then(|it| it.profile),
+            is_alive: true,
+        })
     }
 }
 
@@ -119,10 +124,10 @@ impl<'a> Env<'a> {
         at <= self.now
     }
 
-    /// Gives the application a message. `addr` is the address that its sender has named.
+    /// Gives the application a message. `addr` is the address that its sender has named, unless the sender is this node.
     pub(super) fn deliver(&mut self, from: &str, addr: Option<SocketAddr>, payload: Vec<u8>) {
-        if !is_alive(from, self.swim, self.pool) {
-            self.strangers.remember(from, addr, None);
+        if let Some(addr) = addr.filter(|_| !is_alive(from, self.swim, self.pool)) {
+            self.strangers.remember(from, addr, Evidence::Advertised);
         }
         self.out.message(Message { from: from.into(), payload });
     }
@@ -141,30 +146,29 @@ impl<'a> Env<'a> {
         bump_by(&mut self.stats.stream_bytes_out, sent);
     }
 
-    pub(super) fn send_bytes(&mut self, id: StreamId, bytes: &[u8]) {
+    fn send_bytes(&mut self, id: StreamId, bytes: &[u8]) {
         let sent = self.out.stream_send(id, |out| out.extend_from_slice(bytes));
         bump_by(&mut self.stats.stream_bytes_out, sent);
     }
 
     /// Answers the message with which a stream has begun.
-    pub(super) fn send_ack(&mut self, id: StreamId, is_busy: bool, payload: Option<&[u8]>) {
+    pub(super) fn send_ack(&mut self, id: StreamId, seq_no: u32, payload: Option<&[u8]>) {
         let (mut ack, mut bytes) = (Vec::new(), Vec::new());
-        encode_ack(&Ack { seq_no: if is_busy { BUSY } else { 0 }, payload }, &mut ack);
+        encode_ack(&Ack { seq_no, payload }, &mut ack);
         encode_stream(&ack, &self.rules, false, self.nonces, &mut bytes);
         self.send_bytes(id, &bytes);
     }
 
-    /// The bytes with which a stream to this member begins. Only a stream to an earlier release has a `batch`.
-    pub(super) fn greeting(&mut self, to: &str, batch: &[u8]) -> Vec<u8> {
+    /// Begins a connection to this member.
+    pub(super) fn send_greeting(&mut self, id: StreamId, to: &str) {
         // A member with a longer name cannot take messages, and resets a stream without names.
         let head = head(STREAM_TYPE, self.me(), to).unwrap_or_else(|| vec![STREAM_TYPE]);
-        let user_bytes = u32::try_from(head.len() + batch.len()).expect("a few megabytes");
+        let user_bytes = u32::try_from(head.len()).expect("two short names");
         let (mut message, mut bytes) = (Vec::new(), Vec::new());
         encode_user_header(&UserHeader { user_bytes }, &mut message);
         message.extend_from_slice(&head);
-        message.extend_from_slice(batch);
         encode_stream(&message, &self.rules, true, self.nonces, &mut bytes);
-        bytes
+        self.send_bytes(id, &bytes);
     }
 }
 

@@ -33,7 +33,7 @@ impl Credit {
 #[derive(Debug)]
 pub(super) struct Inflow {
     pub(super) from: Box<str>,
-    /// The sender names it in its first frame. Until then, the sender may be of 0.1.6 and must get no frame.
+    /// The sender names it in its first frame.
     pub(super) addr: Option<SocketAddr>,
     sent: Framing,
     received: Framing,
@@ -80,10 +80,8 @@ impl Inflow {
     }
 
     pub(super) fn answer(&mut self, id: StreamId, is_busy: bool, env: &mut Env<'_>) {
-        if self.addr.is_some() {
-            let frame = Frame::Grant(self.grant(is_busy));
-            env.send_frames(id, &mut self.sent, &[frame]);
-        }
+        let frame = Frame::Grant(self.grant(is_busy));
+        env.send_frames(id, &mut self.sent, &[frame]);
         (self.answered_at, self.owes_receipt) = (env.now, false);
     }
 

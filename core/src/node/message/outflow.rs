@@ -12,7 +12,7 @@ use crate::wire::frames::{FRAME_PAYLOAD_MAX, Frame, Framing, Grant, SHORT, Welco
 
 /// After a lane has handed its driver this much, it waits until the network has taken all. So a short message finds little ahead
 /// of it, and neither lane starves the other.
-pub(super) const BURST_BYTES: usize = 64 << 10;
+const BURST_BYTES: usize = 64 << 10;
 
 type Frames<'a> = SmallVec<[Frame<'a>; 8]>;
 
@@ -103,7 +103,7 @@ impl Outflow {
             sent: Framing::of_sender(token),
             received: Framing::of_receiver(token),
             lanes: grant.limits.map(|limit| Progress { limit, ..Progress::default() }),
-            unnamed: env.route_to(env.me()).and_then(|it| it.addr),
+            unnamed: env.route_to(env.me()).map(|it| it.addr),
             is_busy: grant.is_busy,
         }
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::env::{Env, RECEIVER_ROOM, TICK, TURN_BYTES, note_given_up};
+use super::env::{BUSY, Env, RECEIVER_ROOM, TICK, TURN_BYTES, WELCOME, note_given_up};
 use super::inflow::Inflow;
 use crate::io::{StreamAction, StreamId, StreamInput};
 use crate::note::Note;
@@ -64,7 +64,7 @@ impl Receiver {
         self.connections.len()
     }
 
-    pub(super) fn has_room(&self, env: &Env<'_>) -> bool {
+    fn has_room(&self, env: &Env<'_>) -> bool {
         env.out.message_backlog() + self.reserved[SHORT] + self.reserved[LONG] < RECEIVER_ROOM
     }
 
@@ -85,7 +85,7 @@ impl Receiver {
         if self.connections.len() >= env.config.streams_max - env.config.streams_max / 4 {
             let served = self.connections.iter().filter(|it| it.1.has_had_its_turn());
             let Some((&other, _)) = served.min_by_key(|it| it.1.expects_more()) else {
-                return env.send_ack(id, true, None);
+                return env.send_ack(id, BUSY, None);
             };
             self.close(other, Some(StreamAction::Reset), env);
         }
@@ -96,7 +96,7 @@ impl Receiver {
         self.serve(env);
         self.top_up(id, env);
         let grant = self.connections[&id].grant(!self.has_room(env));
-        env.send_ack(id, grant.is_busy, Some(&Welcome { token, grant }.encode()));
+        env.send_ack(id, WELCOME, Some(&Welcome { token, grant }.encode()));
         env.wake_by(env.now + env.config.tcp_timeout);
     }
 
@@ -122,8 +122,13 @@ impl Receiver {
     pub(super) fn on_stream(&mut self, id: StreamId, event: &StreamInput<'_>, env: &mut Env<'_>) {
         match event {
             StreamInput::Data(bytes) => self.on_data(id, bytes, env),
-            // A sender of 0.1.6 has only asked whether there is room, and must get the answer.
-            StreamInput::Finished => self.close(id, Some(StreamAction::Finish), env),
+            StreamInput::Finished => {
+                // Only a sender of 0.1.6 finishes its stream right after the greeting.
+                if let Some(inflow) = self.connections.get(&id).filter(|it| it.addr.is_none()) {
+                    env.out.note(|| Note::SenderOutdated { from: inflow.from.clone() });
+                }
+                self.close(id, Some(StreamAction::Reset), env);
+            }
             StreamInput::Failed(_) => self.close(id, None, env),
             StreamInput::Accepted { .. } | StreamInput::Connected => {}
         }

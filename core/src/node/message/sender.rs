@@ -17,7 +17,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::env::{DATAGRAM_OVERHEAD, Env, TICK, note_given_up};
-use super::legacy::{self, Release};
 use super::queue::{Item, Queue};
 use crate::command::JoinFailure;
 use crate::io::{StreamAction, StreamFailure, StreamId, StreamInput};
@@ -28,13 +27,17 @@ use slots::{Pool, Slots, Ticket, reserve_interval};
 
 /// The pauses between so many attempts double, and add up to almost `tcp_timeout`.
 const ATTEMPTS_MAX: u32 = 5;
+/// A member that answers without a welcome will not take messages later either, so its messages must not hold up their sender for
+/// long. The second attempt is for a process that has only closed the connection because it was stopping.
+const ATTEMPTS_WITHOUT_WELCOME: u32 = 2;
+/// A receiver that has too many connections is greeted again after this time.
+const BUSY_PAUSE: Duration = Duration::from_millis(100);
 /// What a member gets in each tick, of the short messages that no connection can carry.
 const DATAGRAM_BYTES_PER_TICK: usize = 4 << 10;
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Stage {
     /// No message needs a connection.
-    #[default]
     Idle,
     /// The member waits for a free slot.
     Waiting(Ticket),
@@ -43,12 +46,12 @@ enum Stage {
     Resting(Instant),
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Peer {
     queue: Queue,
     stage: Stage,
     /// The address that the rest of this state is about.
-    addr: Option<SocketAddr>,
+    addr: SocketAddr,
     /// The attempts that have failed since the member last took a message.
     failures: u32,
     /// Only the messages below this number may be given up. They were waiting when the second of those attempts began, or the only
@@ -58,8 +61,6 @@ struct Peer {
     was_silent: bool,
     /// Its application is too far behind.
     is_busy: bool,
-    /// It is known to run an earlier release.
-    release: Option<Release>,
 }
 
 #[derive(Debug, Default)]
@@ -94,10 +95,17 @@ impl Sender {
         self.peers.values().map(|it| it.queue.len_below(self.flushed_below)).sum()
     }
 
-    pub(super) fn send(&mut self, to: &str, lane: usize, payload: Bytes, env: &mut Env<'_>) {
+    pub(super) fn send(
+        &mut self,
+        to: &str,
+        addr: SocketAddr,
+        lane: usize,
+        payload: Bytes,
+        env: &mut Env<'_>,
+    ) {
         self.reroute(to, false, env);
         let name = self.peers.get_key_value(to).map_or_else(|| to.into(), |it| Arc::clone(it.0));
-        let new = || Peer { addr: env.route_to(to).and_then(|it| it.addr), ..Peer::default() };
+        let new = || Peer::new(addr, Queue::default());
         let peer = self.peers.entry(Arc::clone(&name)).or_insert_with(new);
         peer.queue.lanes[lane].push(Item { number: self.next, payload });
         self.next += 1;
@@ -128,8 +136,7 @@ impl Sender {
             Stage::Idle | Stage::Resting(_) => {}
         }
         if let Some(route) = route {
-            self.peers
-                .insert(Arc::clone(&name), Peer { queue, addr: route.addr, ..Peer::default() });
+            self.peers.insert(Arc::clone(&name), Peer::new(route.addr, queue));
             self.resume(&name, Duration::ZERO, env);
         } else {
             note_given_up(to, queue.len_below(u64::MAX), None, env.out);
@@ -140,14 +147,10 @@ impl Sender {
     /// Decides what follows for a member that has no connection.
     fn resume(&mut self, name: &Arc<str>, pause: Duration, env: &mut Env<'_>) {
         let Some(peer) = self.peers.get_mut(name) else { return };
-        if peer.release == Some(Release::Older) {
-            peer.queue.fall_back_to_datagrams(u64::MAX);
-        }
         let has_datagrams = !peer.queue.datagrams.items().is_empty();
         if has_datagrams {
             env.wake_by(env.now + TICK);
         }
-        let pause = if peer.addr.is_none() { env.config.tcp_timeout } else { pause };
         if !pause.is_zero() {
             peer.stage = Stage::Resting(env.now + pause);
             env.wake_by(env.now + pause);
@@ -181,7 +184,6 @@ impl Sender {
 
     fn dial(&mut self, name: Arc<str>, pool: Pool, env: &mut Env<'_>) {
         let Some(peer) = self.peers.get_mut(&name) else { return };
-        let Some(to) = peer.addr else { return };
         if peer.failures <= 1 {
             peer.tried_below = self.next;
         }
@@ -189,7 +191,7 @@ impl Sender {
         let id = StreamId(2 * *env.dialed);
         peer.stage = Stage::Connected(id);
         self.slots.insert(id, Connection::new(name, pool, env.now));
-        env.out.stream(id, &StreamAction::Dial { to });
+        env.out.stream(id, &StreamAction::Dial { to: peer.addr });
         env.wake_by(env.now + env.config.tcp_timeout);
     }
 
@@ -204,14 +206,14 @@ impl Sender {
     }
 
     pub(super) fn on_drained(&mut self, id: StreamId, env: &mut Env<'_>) {
-        self.slots.connections.get_mut(&id).into_iter().for_each(|it| it.on_drained(id, env));
+        self.slots.connections.get_mut(&id).into_iter().for_each(|it| it.on_drained(env.now));
         self.pump(id, env);
     }
 
     pub(super) fn on_stream(&mut self, id: StreamId, event: &StreamInput<'_>, env: &mut Env<'_>) {
         let Some(connection) = self.slots.connections.get_mut(&id) else { return };
         let Some(peer) = self.peers.get_mut(&connection.to) else { return };
-        let ending = connection.on_stream(id, event, &mut peer.queue, peer.release, env);
+        let ending = connection.on_stream(id, event, &mut peer.queue, env);
         if let Some(outflow) = connection.outflow() {
             peer.is_busy = outflow.is_busy;
             // A receiver that makes its sender wait is no reason to give up either.
@@ -232,14 +234,7 @@ impl Sender {
         let mut pause = Duration::ZERO;
         match ending {
             Ending::Yielded => peer.was_silent |= connection.is_silent(env),
-            Ending::Earlier(release) => (peer.release, peer.is_busy) = (Some(release), false),
-            Ending::Busy => {
-                (peer.release, peer.is_busy, peer.failures) = (None, true, 0);
-                pause = legacy::BUSY_PAUSE;
-            }
-            Ending::Taken(next_after) => {
-                (peer.failures, peer.was_silent, pause) = (0, false, next_after);
-            }
+            Ending::Busy => (peer.is_busy, peer.failures, pause) = (true, 0, BUSY_PAUSE),
             Ending::Failed(_) if !peer.queue.needs_connection() => {}
             // The receiver may close a connection that looks idle to it, and so does its restart. Only a new dial tells more.
             Ending::Failed(JoinFailure::Closed | JoinFailure::Stream(StreamFailure::Reset))
@@ -264,12 +259,7 @@ impl Sender {
         for (name, peer) in &mut self.peers {
             peer.send_datagrams(name, if is_tick { DATAGRAM_BYTES_PER_TICK } else { 0 }, env);
             match peer.stage {
-                Stage::Resting(until) if env.is_due(until) => {
-                    if peer.addr.is_none() {
-                        peer.wait_for_address(name, self.next, env);
-                    }
-                    rested.push(Arc::clone(name));
-                }
+                Stage::Resting(until) if env.is_due(until) => rested.push(Arc::clone(name)),
                 Stage::Idle => rested.push(Arc::clone(name)),
                 Stage::Resting(_) | Stage::Waiting(_) | Stage::Connected(_) => {}
             }
@@ -291,36 +281,44 @@ impl Sender {
 }
 
 impl Peer {
+    const fn new(addr: SocketAddr, queue: Queue) -> Self {
+        Self {
+            queue,
+            stage: Stage::Idle,
+            addr,
+            failures: 0,
+            tried_below: 0,
+            was_silent: false,
+            is_busy: false,
+        }
+    }
+
     /// Counts a failed attempt, and returns the pause before the next one.
     fn fail(&mut self, name: &str, failure: JoinFailure, env: &mut Env<'_>) -> Duration {
-        // A process of another release may answer next.
-        (self.failures, self.release, self.is_busy) = (self.failures + 1, None, false);
+        (self.failures, self.is_busy) = (self.failures + 1, false);
         self.was_silent = matches!(
             failure,
             JoinFailure::TimedOut | JoinFailure::Stream(StreamFailure::Unreachable)
         );
         let is_alive = env.route_to(name).is_some_and(|it| it.is_alive);
-        if is_alive && self.failures < ATTEMPTS_MAX {
+        let attempts = if failure == JoinFailure::Incompatible {
+            ATTEMPTS_WITHOUT_WELCOME
+        } else {
+            ATTEMPTS_MAX
+        };
+        if is_alive && self.failures < attempts {
             if self.failures == 1 {
                 env.out.note(|| Note::MessagesDelayed { to: name.into(), failure });
             }
             return env.config.tcp_timeout / (1 << (ATTEMPTS_MAX - self.failures));
         }
         // Datagrams reach a member that is alive, or else it would have failed.
-        if is_alive && self.addr.is_some() {
+        if is_alive {
             self.queue.fall_back_to_datagrams(self.tried_below);
         }
         note_given_up(name, self.queue.give_up(self.tried_below), Some(failure), env.out);
         self.failures = 0;
         Duration::ZERO
-    }
-
-    /// Each `tcp_timeout` in which gossip has not told the address of a stranger counts as a failed attempt.
-    fn wait_for_address(&mut self, name: &str, next: u64, env: &mut Env<'_>) {
-        if self.failures == 0 {
-            self.tried_below = next;
-        }
-        self.fail(name, JoinFailure::Stream(StreamFailure::Unreachable), env);
     }
 
     fn send_datagrams(&mut self, name: &Arc<str>, mut bytes: usize, env: &mut Env<'_>) {

@@ -6,20 +6,21 @@ use std::collections::BTreeMap;
 /// Beyond this number, a new stranger replaces the one that has been silent longest.
 pub const STRANGERS_MAX: usize = 4_096;
 
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Stranger {
-    /// The address that it has named on a connection.
-    advertised: Option<SocketAddr>,
-    /// Where its last datagram came from.
-    source: Option<SocketAddr>,
-    /// Its key in `by_age`.
-    number: u64,
+/// How the address of a stranger is known, from the weakest evidence to the strongest.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Evidence {
+    /// Its last datagram came from there.
+    Source,
+    /// It has named the address on a connection.
+    Advertised,
 }
 
-impl Stranger {
-    pub(super) fn addr(&self) -> Option<SocketAddr> {
-        self.advertised.or(self.source)
-    }
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stranger {
+    pub(super) addr: SocketAddr,
+    evidence: Evidence,
+    /// Its key in `by_age`.
+    number: u64,
 }
 
 #[derive(Debug, Default)]
@@ -37,21 +38,16 @@ impl Strangers {
         self.by_name.get(name)
     }
 
-    pub(super) fn remember(
-        &mut self,
-        name: &str,
-        advertised: Option<SocketAddr>,
-        source: Option<SocketAddr>,
-    ) {
-        let known = self.forget(name).unwrap_or_default();
+    pub(super) fn remember(&mut self, name: &str, addr: SocketAddr, evidence: Evidence) {
+        let better = self.forget(name).filter(|it| it.evidence > evidence);
+        let (addr, evidence) = better.map_or((addr, evidence), |it| (it.addr, it.evidence));
         if self.by_age.len() >= STRANGERS_MAX
             && let Some((_, oldest)) = self.by_age.pop_first()
         {
             self.by_name.remove(&oldest);
         }
         let number = self.by_age.last_key_value().map_or(0, |(number, _)| number + 1);
-        let (advertised, source) = (advertised.or(known.advertised), source.or(known.source));
-        self.by_name.insert(name.into(), Stranger { advertised, source, number });
+        self.by_name.insert(name.into(), Stranger { addr, evidence, number });
         self.by_age.insert(number, name.into());
     }
 

@@ -1,7 +1,11 @@
-//! Application messages: connections, grants, turns, strangers and earlier releases.
+//! Application messages: connections, grants, turns, strangers, and peers that keep no connections.
 
 use super::*;
-use crate::internal::{self, RECEIVER_ROOM, frames::cost};
+use crate::command::JoinFailure;
+use crate::internal::{self, RECEIVER_ROOM};
+use crate::msg::swim::Ack;
+use crate::wire::frames::{Grant, Welcome, cost};
+use crate::wire::swim::encode_ack;
 
 const MIB: usize = 1 << 20;
 const MILLI: Duration = Duration::from_millis(1);
@@ -49,6 +53,19 @@ impl Wire {
         for bytes in [greeting.concat(), from].into_iter().chain(wants) {
             self.input(0, Input::Stream { id, event: StreamInput::Data(&bytes) });
         }
+    }
+
+    /// Completes the only dial of node 0 for messages, which has gone into the black hole.
+    fn connect(&mut self) -> StreamId {
+        let mut ids = (1..=2 * self.node(0).streams.dialed).map(StreamId);
+        let id = ids.find(|it| self.node(0).messages().receiver_on(*it).is_some()).expect("dialed");
+        self.input(0, Input::Stream { id, event: StreamInput::Connected });
+        id
+    }
+
+    fn answer_greeting(&mut self, bytes: &[u8]) {
+        let id = self.connect();
+        self.input(0, Input::Stream { id, event: StreamInput::Data(bytes) });
     }
 
     fn connections(&self, node: usize) -> usize {
@@ -308,52 +325,77 @@ fn a_sender_that_is_not_listed_can_be_answered() {
 }
 
 #[test]
-fn the_answer_to_an_earlier_release_waits_for_its_address_but_not_for_ever() {
-    for joins in [true, false] {
-        let mut wire = Wire::with_applications(2);
-        internal::receive_as_0_1_6(&mut wire.out, true);
-        wire.hear_of("n1", addr(1));
+fn a_datagram_does_not_replace_the_address_that_a_stranger_has_named() {
+    let mut wire = Wire::with_applications(2);
+    wire.input(1, Input::Datagram { from: addr(0), bytes: b"\x08\x55\x02n0\x02n1" });
+    wire.send(1, "n0", 2_000);
+    wire.run(10 * MILLI);
+    wire.hear_of("n1", addr(9));
+    wire.send(0, "n1", 2_001);
+    wire.run(10 * MILLI);
+    assert_eq!(wire.lengths(), [0, 2_000, 2_001]);
+}
+
+#[test]
+fn the_messages_for_a_member_of_0_1_6_are_given_up_after_two_attempts() {
+    let mut wire = Wire::with_members(2);
+    (wire.nodes[1], wire.black_hole) = (None, true);
+    (0..3).for_each(|_| wire.send(0, "n1", 2_000));
+    for _ in 0..2 {
+        assert_eq!(wire.given_up(), 0);
+        wire.answer_greeting(b"\x02\x81\xa5SeqNo\x00");
+        wire.run(700 * MILLI);
+    }
+    let failure = Some(JoinFailure::Incompatible);
+    assert!(wire.notes.contains(&Note::MessagesGivenUp { to: "n1".into(), count: 3, failure }));
+    assert_eq!(wire.connections(0), 0);
+}
+
+#[test]
+fn a_welcome_of_0_1_7_opens_the_connection_whatever_its_number() {
+    for seq_no in [0, 1] {
+        let mut wire = Wire::with_members(2);
+        (wire.nodes[1], wire.black_hole) = (None, true);
         wire.send(0, "n1", 2_000);
-        wire.run(100 * MILLI);
-        [1, 2_001].into_iter().for_each(|len| wire.send(1, "n0", len));
-        wire.run(3_000 * MILLI);
-        if joins {
-            wire.join(1, &[0]);
-            wire.run(100 * MILLI);
-            assert_eq!(wire.lengths(), [2_000, 1, 2_001]);
-        } else {
-            wire.run(48_000 * MILLI);
-            assert_eq!((wire.lengths(), wire.given_up()), (vec![2_000], 2));
-        }
+        let grant = Grant { limits: [32 << 10; 2], taken: [0; 2], is_busy: seq_no == 1 };
+        let (welcome, mut ack) = (Welcome { token: [7; 8], grant }.encode(), Vec::new());
+        encode_ack(&Ack { seq_no, payload: Some(&welcome) }, &mut ack);
+        let before = wire.node(0).stats().stream_bytes_out;
+        wire.answer_greeting(&ack);
+        assert_eq!(wire.connections(0), 1);
+        assert!(wire.node(0).stats().stream_bytes_out > before + 2_000);
     }
 }
 
 #[test]
-fn a_member_of_0_1_6_gets_batches_when_it_has_room() {
+fn a_receiver_that_has_closed_once_without_a_welcome_gets_its_messages() {
     let mut wire = Wire::with_members(2);
-    internal::receive_as_0_1_6(&mut wire.out, true);
-    internal::set_application_backlog(&mut wire.out, RECEIVER_ROOM);
-    (0..3).for_each(|_| wire.send(0, "n1", 2 * MIB));
-    wire.run(100_000 * MILLI);
-    (0..2_000).for_each(|_| wire.send(0, "n1", 1_000));
-    assert_eq!((wire.messages.len(), wire.given_up()), (0, 0));
-    internal::set_application_backlog(&mut wire.out, 0);
-    wire.run(1_000 * MILLI);
-    assert_eq!(wire.messages.len(), 2_003);
+    let process = wire.nodes[1].take();
+    wire.black_hole = true;
+    wire.send(0, "n1", 2_000);
+    let id = wire.connect();
+    wire.input(0, Input::Stream { id, event: StreamInput::Finished });
+    (wire.nodes[1], wire.black_hole) = (process, false);
+    wire.run(700 * MILLI);
+    assert_eq!((wire.lengths(), wire.given_up()), (vec![2_000], 0));
 }
 
 #[test]
-fn a_member_that_does_not_ack_the_greeting_gets_short_messages_in_paced_datagrams() {
-    // Without an application, a node finishes the stream as members before 0.1.6 do.
+fn an_agent_gets_only_the_short_messages_in_paced_datagrams() {
+    // Without an application, a node finishes the stream without an answer.
     let mut wire = Wire::new(Options::lan(), 2);
+    wire.out.listen();
     wire.join(1, &[0]);
     wire.run(5_000 * MILLI);
     let datagrams = wire.datagrams;
     (0..200).for_each(|_| wire.send(0, "n1", 1_000));
-    wire.run(100 * MILLI);
+    wire.send(0, "n1", 2_000);
+    // The second attempt begins after 625 ms.
+    wire.run(725 * MILLI);
     assert!((100..140).contains(&(wire.datagrams - datagrams)));
     wire.run(200 * MILLI);
-    assert!((200..205).contains(&(wire.datagrams - datagrams)));
+    assert!((200..210).contains(&(wire.datagrams - datagrams)));
+    assert_eq!(wire.given_up(), 1);
     assert!(wire.node(0).streams.messages.as_ref().is_none_or(|it| it.inbound_len() == 0));
     assert_eq!(internal::flush(wire.nodes[0].as_mut().unwrap(), true).0, 0);
 }

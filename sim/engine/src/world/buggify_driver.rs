@@ -79,13 +79,12 @@ impl World<'_> {
         }
     }
 
-    /// In every eighth second, the application of a host has no room for messages. Every third host receives them as 0.1.6 does.
+    /// In every eighth second, the application of a host has no room for messages.
     pub(super) fn describe_application(&mut self, node: NodeIndex) {
         if self.buggify_driver.is_some() {
             let is_busy = (self.fabric.now / SECOND + u64::from(node)).is_multiple_of(8);
             let backlog = if is_busy { internal::RECEIVER_ROOM } else { 0 };
             internal::set_application_backlog(&mut self.outbox, backlog);
-            internal::receive_as_0_1_6(&mut self.outbox, node % 3 == 2);
         }
     }
 

@@ -5,14 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::Shutdown;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use bytes::{Buf as _, BytesMut};
-use socket2::SockRef;
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -45,22 +43,11 @@ impl Wake for Bell {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Writing {
-    Open,
-    /// The node has finished, and bytes are still unsent.
-    Finishing,
-    Finished,
-}
-
 #[derive(Debug)]
 pub(in crate::driver) struct Link {
     /// `None` until the task that has dialed or accepted it has handed it over.
     stream: Option<TcpStream>,
     unsent: BytesMut,
-    writing: Writing,
-    /// The peer has finished.
-    has_ended: bool,
     bell: Arc<Bell>,
 }
 
@@ -86,11 +73,6 @@ impl Link {
         self.bell.wake_by_ref();
     }
 
-    pub(super) fn finish(&mut self) {
-        self.writing = Writing::Finishing;
-        self.bell.wake_by_ref();
-    }
-
     /// Writes what the socket takes. Returns whether that was all.
     pub(in crate::driver) fn flush(&mut self) -> io::Result<bool> {
         self.bell.is_rung.store(false, Ordering::Release);
@@ -102,20 +84,14 @@ impl Link {
             {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(len) => self.unsent.advance(len),
-                // The node sends grants without waiting for the socket, and has forgotten a connection whose peer has finished.
-                Poll::Pending if self.has_ended || self.unsent.len() > UNSENT_BYTES_MAX => {
+                // The node sends grants without waiting for the socket.
+                Poll::Pending if self.unsent.len() > UNSENT_BYTES_MAX => {
                     return Err(io::ErrorKind::TimedOut.into());
                 }
                 Poll::Pending => return Ok(false),
             }
         }
         self.unsent = BytesMut::new();
-        if self.writing == Writing::Finishing {
-            self.writing = Writing::Finished;
-            // The answer to a peer that has finished must not be cut off by a reset.
-            super::reset_on_close(stream, !self.has_ended);
-            SockRef::from(&*stream).shutdown(Shutdown::Write)?;
-        }
         Ok(true)
     }
 
@@ -124,22 +100,15 @@ impl Link {
         &mut self,
         buffer: &'a mut [u8],
     ) -> io::Result<Option<&'a [u8]>> {
-        // The end of a stream is a receipt, so a peer that ends it early must not seem to have taken bytes that are still here.
-        let may_read = !self.has_ended && self.writing != Writing::Finishing;
-        let Some(stream) = self.stream.as_mut().filter(|_| may_read) else { return Ok(None) };
+        let Some(stream) = &mut self.stream else { return Ok(None) };
         let (waker, mut filled) = (Waker::from(Arc::clone(&self.bell)), ReadBuf::new(buffer));
         if Pin::new(stream).poll_read(&mut Context::from_waker(&waker), &mut filled)?.is_pending() {
             return Ok(None);
         }
         let len = filled.filled().len();
-        self.has_ended = len == 0;
         // The other links come first, and then this one is read again.
         waker.wake();
         Ok(Some(&buffer[..len]))
-    }
-
-    pub(in crate::driver) fn is_over(&self) -> bool {
-        self.has_ended && self.writing == Writing::Finished
     }
 }
 
@@ -170,8 +139,6 @@ impl Links {
         self.open.entry(id).or_insert_with(|| Link {
             stream: None,
             unsent: BytesMut::new(),
-            writing: Writing::Open,
-            has_ended: false,
             bell: Arc::new(Bell { id, is_rung: AtomicBool::new(false), queue: self.bells.clone() }),
         })
     }

@@ -1,13 +1,11 @@
 //! One connection that this node has dialed, from the dial to its end.
 
-use core::time::Duration;
 use std::sync::Arc;
 
 use crate::command::JoinFailure;
 use crate::io::{StreamId, StreamInput};
 use crate::msg::swim::MessageType;
 use crate::node::message::env::{BUSY, Env};
-use crate::node::message::legacy::{Batch, Release};
 use crate::node::message::outflow::Outflow;
 use crate::node::message::queue::Queue;
 use crate::time::Instant;
@@ -26,11 +24,9 @@ pub(super) enum Pool {
 #[derive(Debug)]
 enum Phase {
     Dialing,
-    /// The greeting is sent. The answer tells whether the receiver keeps connections.
+    /// The greeting is sent, and the receiver has not answered yet.
     Greeting(StreamReader),
     Open(Outflow),
-    /// The receiver runs an earlier release, and answers only if it refuses the batch.
-    Batch(Batch, StreamReader),
 }
 
 /// Why a connection ends.
@@ -38,13 +34,10 @@ enum Phase {
 pub(super) enum Ending {
     /// Another member needs its slot.
     Yielded,
+    /// The failure is `Incompatible` if the receiver has answered the greeting without a welcome.
     Failed(JoinFailure),
-    /// The answer to the greeting is that of an earlier release.
-    Earlier(Release),
-    /// A member of an earlier release has no room.
+    /// The receiver has too many connections.
     Busy,
-    /// A member of an earlier release has taken the batch. The next one may follow after this pause.
-    Taken(Duration),
 }
 
 #[derive(Debug)]
@@ -70,11 +63,7 @@ impl Connection {
 
     /// Whether it has more to send once the network has taken what the driver holds.
     pub(super) fn is_blocked(&self) -> bool {
-        match &self.phase {
-            Phase::Open(outflow) => outflow.is_blocked(),
-            Phase::Batch(batch, _) => batch.is_blocked(),
-            Phase::Dialing | Phase::Greeting(_) => false,
-        }
+        self.outflow().is_some_and(Outflow::is_blocked)
     }
 
     /// Whether a healthy receiver would have answered by now.
@@ -104,43 +93,32 @@ impl Connection {
         self.is_idle = !queue.needs_connection();
     }
 
-    pub(super) fn on_drained(&mut self, id: StreamId, env: &mut Env<'_>) {
-        self.heard_at = env.now;
-        match &mut self.phase {
-            Phase::Open(outflow) => outflow.on_drained(),
-            Phase::Batch(batch, _) => batch.send_next(id, env),
-            Phase::Dialing | Phase::Greeting(_) => {}
+    pub(super) fn on_drained(&mut self, now: Instant) {
+        self.heard_at = now;
+        if let Phase::Open(outflow) = &mut self.phase {
+            outflow.on_drained();
         }
     }
 
-    /// `release` is that of the receiver, if it is known to be an earlier one.
     pub(super) fn on_stream(
         &mut self,
         id: StreamId,
         event: &StreamInput<'_>,
         queue: &mut Queue,
-        release: Option<Release>,
         env: &mut Env<'_>,
     ) -> Option<Ending> {
         self.heard_at = env.now;
         match (event, &mut self.phase) {
             (StreamInput::Connected, Phase::Dialing) => {
-                self.phase = if let Some(release) = release {
-                    let mut batch = Batch::new(&self.to, release, queue, env);
-                    batch.send_next(id, env);
-                    Phase::Batch(batch, StreamReader::outbound())
-                } else {
-                    let greeting = env.greeting(&self.to, &[]);
-                    env.send_bytes(id, &greeting);
-                    Phase::Greeting(StreamReader::outbound())
-                };
+                env.send_greeting(id, &self.to);
+                self.phase = Phase::Greeting(StreamReader::outbound());
                 None
             }
             (StreamInput::Data(bytes), Phase::Open(outflow)) => {
                 env.stats.drop(outflow.on_data(bytes, queue, env).err()?);
                 Some(Ending::Failed(JoinFailure::Unreadable(UNREADABLE)))
             }
-            (StreamInput::Data(bytes), Phase::Greeting(reader) | Phase::Batch(_, reader)) => {
+            (StreamInput::Data(bytes), Phase::Greeting(reader)) => {
                 match reader.push(bytes, &env.rules) {
                     Ok(reply) => self.on_reply(&reply?, env),
                     Err(error) => {
@@ -149,13 +127,9 @@ impl Connection {
                     }
                 }
             }
+            // This is how agents, and embedded members before 0.1.6, answer a greeting.
             (StreamInput::Finished, Phase::Greeting(reader)) if reader.buffered() == 0 => {
-                Some(Ending::Earlier(Release::Older))
-            }
-            (StreamInput::Finished, Phase::Batch(batch, reader))
-                if !batch.is_blocked() && reader.buffered() == 0 =>
-            {
-                Some(Ending::Taken(batch.confirm(queue)))
+                Some(Ending::Failed(JoinFailure::Incompatible))
             }
             (StreamInput::Finished, _) => Some(Ending::Failed(JoinFailure::Closed)),
             (StreamInput::Failed(failure), _) => {
@@ -175,14 +149,13 @@ impl Connection {
             let refusal = error.map(|it| JoinFailure::Refused(it.error.into()));
             return Some(Ending::Failed(refusal.unwrap_or(JoinFailure::Incompatible)));
         };
-        match (&self.phase, ack.payload.and_then(Welcome::decode)) {
-            (Phase::Greeting(_), Some(welcome)) => {
+        match ack.payload.and_then(Welcome::decode) {
+            Some(welcome) => {
                 (self.phase, self.opened_at) = (Phase::Open(Outflow::new(welcome, env)), env.now);
                 None
             }
-            _ if ack.seq_no == BUSY => Some(Ending::Busy),
-            (Phase::Greeting(_), None) => Some(Ending::Earlier(Release::V0_1_6)),
-            _ => Some(Ending::Failed(JoinFailure::Incompatible)),
+            None if ack.seq_no == BUSY => Some(Ending::Busy),
+            None => Some(Ending::Failed(JoinFailure::Incompatible)),
         }
     }
 }

@@ -22,8 +22,10 @@ use super::wire::Codec;
 
 /// A user message of the type 85.
 const HEAD: [u8; 2] = [8, 85];
-/// The type of a greeting or a batch.
+/// The type of a greeting.
 const STREAM_TYPE: u8 = 86;
+/// The sequence number of the ack that tells a sender to come back.
+const BUSY: u32 = 1;
 /// A node looks this often whether its application has room.
 const ROOM_INTERVAL: Nanos = 20 * MILLISECOND;
 
@@ -62,39 +64,33 @@ pub(super) fn check_received(messages: &[Bytes], step: &Step<'_>) -> Verdict {
     Ok(())
 }
 
-/// The names of sender and receiver, and the payloads. A greeting has none.
-pub(super) fn decode_batch(message: &StreamMessage) -> Option<([&str; 2], Vec<&[u8]>)> {
+/// The names of sender and receiver, if the message is a greeting.
+pub(super) fn decode_greeting(message: &StreamMessage) -> Option<[&str; 2]> {
     let mut rest = decode_user_header(message.body()).ok()?.1.strip_prefix(&[STREAM_TYPE])?;
     let mut name = || {
         let len = *rest.split_off_first()?;
         str::from_utf8(rest.split_off(..usize::from(len))?).ok()
     };
-    let (names, mut payloads) = ([name()?, name()?], Vec::new());
-    while let Some((len, tail)) = rest.split_first_chunk() {
-        rest = tail;
-        payloads.push(rest.split_off(..u32::from_be_bytes(*len) as usize)?);
-    }
-    Some((names, payloads))
+    let names = [name()?, name()?];
+    rest.is_empty().then_some(names)
 }
 
-/// A node finishes a stream without an answer only if its application has got all messages.
-pub(super) fn check_batch(
+/// A node that does not welcome a greeting tells the sender to come back, or resets the stream if the greeting names another node.
+pub(super) fn check_unwelcomed(
     id: StreamId,
     message: &StreamMessage,
     reply: Option<&StreamMessage>,
     step: &Step<'_>,
 ) -> Verdict {
-    let Some(([from, to], payloads)) = decode_batch(message) else { return Ok(()) };
+    let Some([_, to]) = decode_greeting(message) else { return Ok(()) };
     let is_mine = to == step.name(step.node.id());
     ensure!(
         is_mine == step.has(&|it| matches!(it, Effect::Finish(it) if *it == id)),
-        "does not finish exactly the streams whose messages name it"
+        "does not finish exactly the streams whose greetings name it"
     );
-    let expected = payloads.iter().filter(|_| is_mine && reply.is_none()).map(|it| (from, *it));
-    ensure!(
-        step.outputs.messages.iter().map(|(from, it)| (&**from, &it[..])).eq(expected),
-        "gives its application other messages than a stream has brought"
-    );
+    let seq_no = reply.and_then(|it| Some(decode_ack(it.body()).ok()?.seq_no));
+    ensure!(seq_no == is_mine.then_some(BUSY), "does not answer a greeting as it should");
+    ensure!(step.outputs.messages.is_empty(), "gives its application messages for a greeting");
     Ok(())
 }
 
@@ -146,9 +142,9 @@ impl Inbox {
             return Ok(false);
         }
         let me = step.name(step.node.id());
-        let greeting = message.and_then(decode_batch).filter(|it| it.0[1] == me && it.1.is_empty());
+        let greeting = message.and_then(decode_greeting).filter(|it| it[1] == me);
         let welcome = reply.and_then(|it| Welcome::decode(decode_ack(it.body()).ok()?.payload?));
-        let inflow = greeting.zip(welcome).map(|(([from, _], _), Welcome { token, .. })| Inflow {
+        let inflow = greeting.zip(welcome).map(|([from, _], Welcome { token, .. })| Inflow {
             from: from.into(),
             sent: Framing::of_receiver(token),
             received: Framing::of_sender(token),
@@ -220,12 +216,8 @@ impl Messaging<'_> {
             });
         }
         for (from, _) in &step.outputs.messages {
-            let status = self.status_of(from, step);
-            if status != Some(MemberStatus::Alive) {
+            if self.status_of(from, step) != Some(MemberStatus::Alive) {
                 self.transfers.strangers.insert(from.clone());
-            }
-            if status.is_none() {
-                self.transfers.unlocated.insert(from.clone());
             }
         }
         if step.is_timeout {

@@ -244,11 +244,7 @@ impl Process {
             Cause::Accepted(id) => self.on_accepted(id, step),
             Cause::Connected(id) => self.on_connected(id, step),
             Cause::Data(id, bytes) => self.on_data(id, &bytes, step),
-            Cause::Finished(id) => {
-                self.streams.transfers.on_finished(id);
-                self.on_closed(id, step)
-            }
-            Cause::Failed(id) => self.on_closed(id, step),
+            Cause::Finished(id) | Cause::Failed(id) => self.on_closed(id, step),
             Cause::Command(op, command) => {
                 if let Command::Join { seeds, replay_events } = &command {
                     self.on_seed_list(seeds, false, step);

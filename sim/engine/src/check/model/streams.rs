@@ -196,11 +196,7 @@ impl Process {
 
     pub(super) fn on_finish(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
         self.streams.renew(id, Role::Over, step);
-        if is_dialed(id) && !self.streams.transfers.has(id) {
-            self.on_closed(id, step)
-        } else {
-            Ok(())
-        }
+        if is_dialed(id) { self.on_closed(id, step) } else { Ok(()) }
     }
 
     pub(super) fn on_closed(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
@@ -304,9 +300,6 @@ impl Process {
         };
         let Some(read) = self.codec.read(&mut stream.reader, bytes, false, step.config).transpose()
         else {
-            if self.driver.listens && !is_dialed(id) {
-                self.streams.renew(id, Role::Inbound, step);
-            }
             return Ok(());
         };
         let (role, found) = (std::mem::replace(&mut stream.role, Role::Over), stream.found);
@@ -329,7 +322,7 @@ impl Process {
                 self.on_stream_ping(message.body(), reply.as_ref(), step)?
             }
             (Role::Inbound, MessageType::User) => {
-                super::messages::check_batch(id, &message, reply.as_ref(), step)?
+                super::messages::check_unwelcomed(id, &message, reply.as_ref(), step)?
             }
             (Role::Ping(_) | Role::Attempt(_) | Role::Retry(_), MessageType::Ack) => {
                 self.on_stream_ack(id, role, message.body(), step)?

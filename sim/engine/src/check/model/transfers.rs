@@ -11,7 +11,7 @@ use uwasa_core::wire::stream::StreamReader;
 use uwasa_core::wire::swim::decode_ack;
 use uwasa_sim_scenario::Nanos;
 
-use super::messages::{self, Messaging, decode_batch};
+use super::messages::{self, Messaging, decode_greeting};
 use super::process::Duty;
 use super::step::Step;
 use super::wire::Codec;
@@ -66,17 +66,14 @@ struct Lane {
 }
 
 enum Phase {
-    /// The node is to send its greeting, perhaps with a batch.
-    Dialed(StreamReader),
+    /// The node is to send its greeting.
+    Dialed,
     Greeted(StreamReader),
     Open {
         sent: Framing,
         received: Framing,
         partial: (Vec<u8>, usize),
     },
-    /// A batch is sent, and an orderly end is its receipt.
-    Batch,
-    Refused,
 }
 
 struct Connection {
@@ -91,8 +88,6 @@ pub(super) struct Transfers {
     open: BTreeMap<StreamId, Connection>,
     /// The members whose messages have arrived while they were not alive. The node may know better addresses for them.
     pub(super) strangers: BTreeSet<String>,
-    /// Those of them that were not listed at all, and have not been dialed since. The node may have no address for them.
-    pub(super) unlocated: BTreeSet<String>,
 }
 
 impl Transfers {
@@ -118,27 +113,13 @@ impl Transfers {
     ) -> Verdict {
         let Some(Connection { to, phase, lanes }) = self.open.get_mut(&id) else { return Ok(()) };
         let queue = &*self.queues.entry(to.clone()).or_default();
-        let add = |payload: &[u8], lanes: &mut [Lane; 2]| {
-            let sent = &mut lanes[lane_of(payload)].sent;
-            ensure!(queue.is_next(payload, sent.len()), "does not send {to} the oldest messages");
-            sent.push_back(payload.into());
-            Ok(())
-        };
-        if let Phase::Dialed(reader) = phase {
-            let is_whole = reader.buffered() == 0;
-            let message = match codec.read(reader, bytes, true, step.config) {
-                Ok(None) => return Ok(()),
-                Err(_) if !is_whole => return Err(Stop::Undecided("a new key within a batch")),
-                read => read.ok().flatten(),
-            };
-            let (names, payloads) = message.as_ref().and_then(decode_batch).unwrap_or_default();
-            ensure!(names == [step.name(step.node.id()), to], "does not greet {to} by name");
-            *phase = if payloads.is_empty() {
-                Phase::Greeted(StreamReader::outbound())
-            } else {
-                Phase::Batch
-            };
-            return payloads.into_iter().try_for_each(|it| add(it, lanes));
+        if let Phase::Dialed = phase {
+            let read = codec.read(&mut StreamReader::inbound(), bytes, true, step.config);
+            let message = read.ok().flatten();
+            let names = message.as_ref().and_then(decode_greeting);
+            ensure!(names == Some([step.name(step.node.id()), to]), "does not greet {to} by name");
+            *phase = Phase::Greeted(StreamReader::outbound());
+            return Ok(());
         }
         let Phase::Open { sent, partial, .. } = phase else {
             return Err(Stop::broken(format!("sends frames to {to} without a welcome")));
@@ -157,8 +138,14 @@ impl Transfers {
             };
             lanes[lane].begun += len.map_or(0, cost);
             ensure!(lanes[lane].begun <= lanes[lane].limit, "sends {to} more than it has granted");
-            let whole = frame.and_then(|it| messages::assemble(&it, partial));
-            whole.map_or(Ok(()), |it| add(&it, lanes))?;
+            if let Some(payload) = frame.and_then(|it| messages::assemble(&it, partial)) {
+                let sent = &mut lanes[lane_of(&payload)].sent;
+                ensure!(
+                    queue.is_next(&payload, sent.len()),
+                    "does not send {to} the oldest messages"
+                );
+                sent.push_back(payload);
+            }
         }
         Ok(())
     }
@@ -201,16 +188,7 @@ impl Transfers {
                     }
                 }
             }
-            Phase::Dialed(_) | Phase::Batch | Phase::Refused => *phase = Phase::Refused,
-        }
-    }
-
-    pub(super) fn on_finished(&mut self, id: StreamId) {
-        if let Some(Connection { to, phase: Phase::Batch, lanes }) = self.open.get(&id)
-            && let Some(queue) = self.queues.get_mut(to)
-        {
-            lanes.iter().flat_map(|it| &it.sent).for_each(|it| queue.remove(it));
-            queue.failures = 0;
+            Phase::Dialed => {}
         }
     }
 
@@ -238,10 +216,7 @@ impl Transfers {
         for (to, queue) in self.queues.iter().filter(|_| self.open.len() < POOL_MIN) {
             let is_listed =
                 step.pool.find(to).is_some_and(|it| step.node.member_status(it).is_some());
-            if !queue.payloads.is_empty()
-                && is_listed
-                && !self.unlocated.contains(to)
-                && self.open.values().all(|it| it.to != *to)
+            if !queue.payloads.is_empty() && is_listed && self.open.values().all(|it| it.to != *to)
             {
                 duty.add(queue.idle_from + pause, "send its application's messages");
             }
@@ -270,16 +245,17 @@ impl Messaging<'_> {
         step: &Step<'_>,
     ) -> Verdict {
         let is_route = self.is_route(name, to, step);
-        let Transfers { queues, open, unlocated, .. } = &mut *self.transfers;
-        unlocated.remove(name);
+        let Transfers { queues, open, .. } = &mut *self.transfers;
         ensure!(
             is_route && queues.get(name).is_some_and(|it| !it.payloads.is_empty()),
             "dials {to} for {name}, although no message waits for a member there"
         );
         ensure!(open.values().all(|it| it.to != name), "has two connections to {name}");
         ensure!(open.len() < CONNECTIONS_MAX, "dials more than {CONNECTIONS_MAX} connections");
-        let phase = Phase::Dialed(StreamReader::inbound());
-        open.insert(id, Connection { to: name.into(), phase, lanes: Default::default() });
+        open.insert(
+            id,
+            Connection { to: name.into(), phase: Phase::Dialed, lanes: Default::default() },
+        );
         Ok(())
     }
 
