@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use uwasa_sim::capsule::Capsule;
-use uwasa_sim::history::document::Document;
+use uwasa_sim_commands::search::capsule::Capsule;
+use uwasa_sim_engine::results::history::Document;
 
 use crate::program::{folder, sim, text};
 
@@ -44,7 +44,8 @@ fn a_scenario_means_the_same_in_every_encoding_that_says_its_name() {
     assert!(said.iter().all(|one| *one == said[0]), "{said:?}");
     fs::write(dir.join("old.toml"), b"title = \"Gr\xfc\xdfe\"\n").expect("a scenario");
     assert!(
-        refused(&dir, &["run", "old.toml"]).contains("line 1 has the byte 0xFC, as in Latin-1")
+        refused(&dir, &["run", "old.toml"])
+            .contains("old.toml: cannot be read: line 1 is not valid text")
     );
 }
 
