@@ -47,4 +47,4 @@ pub use meter::{Meter, RateLimits};
 #[doc(hidden)]
 pub use requests::CachePolicy;
 #[doc(hidden)]
-pub use shared::{Claim, ClaimError, FILE as KNOWN_SERVERS_FILE};
+pub use shared::{Claim, ClaimError, FILE as KNOWN_SERVERS_FILE, known_servers_after_consul};

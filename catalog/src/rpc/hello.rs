@@ -1,6 +1,6 @@
 //! The greeting with which both ends open a connection.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -76,9 +76,14 @@ pub struct Hello {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) awaits_restore: bool,
     /// The names of the servers of Consul whose data the sender's cluster waits for, each with whether an operator has released it.
-    /// A client names the servers of Consul with which it has last worked.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) consul_servers: BTreeMap<String, bool>,
+    /// The servers of Consul with which a client has last worked. A server repeats the names that clients have sent.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) named_consul_servers: BTreeSet<String>,
+    /// The sender is such a client, and its gossip still lists servers of Consul, alive or not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lists_consul_servers: bool,
     /// The cluster whose backup was last restored into the sender's. Only clients act on it: a restore into a test cluster must
     /// not affect the servers of the original.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -97,7 +102,8 @@ impl Hello {
     #[doc(hidden)]
     #[must_use]
     pub fn awaits_data_of(&self, name: &str) -> bool {
-        self.consul_servers.get(name) == Some(&false)
+        let is_released = self.consul_servers.get(name);
+        is_released.map_or_else(|| self.named_consul_servers.contains(name), |it| !it)
     }
 
     /// Whether the server with this greeting and applied index may follow the sender into its cluster under this id.

@@ -29,6 +29,7 @@ const VALUE_BYTES: usize = 128;
 /// A frame.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "a box around the greeting would save little")]
 pub enum Message {
     /// A Raft message, a snapshot chunk or its acknowledgement.
     Raft(Bytes),

@@ -162,6 +162,7 @@ pub enum Input {
 /// An effect for the driver to carry out, in order.
 #[derive(Debug)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "a box around the greeting would save little")]
 pub enum Output {
     /// Sends a Raft frame. It may be lost.
     Raft(ServerId, Bytes),

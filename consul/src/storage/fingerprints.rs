@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
 use std::path::Path;
-use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 use uwasa_agent::file::write_atomically;
 
 use super::local_state::{Error, failed};
+use super::traces;
 
 /// Each line has a fingerprint and the name of its file. An operator empties it to accept Consul's files as they are.
 pub(super) const FILE: &str = "consul-fingerprints";
-const GOSSIP_SNAPSHOT: &str = "serf/local.snapshot";
+pub(super) const GOSSIP_SNAPSHOT: &str = "serf/local.snapshot";
 const RAFT_FILES: [&str; 2] = ["raft/raft.db", "raft/wal/wal-meta.db"];
 /// A Raft log may be large, but each transaction changes its first pages.
 const HASHED_BYTES_MAX: u64 = 1 << 20;
@@ -24,8 +24,6 @@ const HASHED_BYTES_MAX: u64 = 1 << 20;
 const EMPTY: &str = "empty";
 /// The fingerprint of a file that Uwasa may not read, such as one of another user. It shows no change, and stops no start.
 const UNREAD: &str = "unread";
-/// A copy of a directory gives its files new times, in any order.
-const COPY_TIME: Duration = Duration::from_secs(1);
 
 type ByName = BTreeMap<String, String>;
 
@@ -67,9 +65,8 @@ impl<'a> Fingerprints<'a> {
     }
 
     /// A file that Consul has written after Uwasa's last start. A file that is gone does not count, because operators delete
-    /// Consul's files after a move. Without a record, the times of the files decide: `own` names Uwasa's folders.
-    pub(super) fn changed(&self, own: &[&str]) -> Option<&str> {
-        let written = |path: &Path| fs::metadata(path).ok()?.modified().ok();
+    /// Consul's files after a move.
+    pub(super) fn changed(&self) -> Option<&str> {
         let mut files =
             self.present.iter().filter(|(_, print)| ![EMPTY, UNREAD].contains(&print.as_str()));
         let found = match &self.recorded {
@@ -77,12 +74,7 @@ impl<'a> Fingerprints<'a> {
             Some(recorded) => files.find(|(name, print)| {
                 recorded.get(*name).is_none_or(|it| it != *print && it != UNREAD)
             }),
-            None => {
-                let folders = own.iter().filter_map(|it| fs::read_dir(self.data_dir.join(it)).ok());
-                let last = folders.flatten().flatten().filter_map(|it| written(&it.path())).max();
-                let limit = last?.checked_add(COPY_TIME)?;
-                files.find(|(name, _)| written(&self.data_dir.join(name)) > Some(limit))
-            }
+            None => files.find(|(name, _)| traces::is_later(self.data_dir, name)),
         };
         found.map(|(name, _)| name.as_str())
     }

@@ -8,17 +8,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use uwasa_agent::file::{ReadError, read_text, write_atomically};
-use uwasa_catalog::agent::KNOWN_SERVERS_FILE;
+use uwasa_catalog::agent::{KNOWN_SERVERS_FILE, known_servers_after_consul};
 use uwasa_catalog::local::takeover::{Problem, Takeover};
 use uwasa_catalog::local::{Item, Record};
 use uwasa_platform::fs::{rename, sync_path};
 
 use super::fingerprints::{self, Fingerprints};
 use super::local_state::{self, Error, LocalStateDir, failed};
+use super::traces;
 
 const COPIES: &str = "uwasa";
-const COPIED_GOSSIP: &str = "uwasa/serf";
-const SERVER: &str = "server";
+pub(super) const COPIED_GOSSIP: &str = "uwasa/serf";
+pub(super) const SERVER: &str = "server";
 const SHARED: [&str; 5] = [
     "serf/local.keyring",
     "serf/remote.keyring",
@@ -66,7 +67,7 @@ pub(crate) enum TakeoverError {
     Outdated { dir: PathBuf, file: String },
 }
 
-fn has_copies(data_dir: &Path) -> bool {
+pub(super) fn has_copies(data_dir: &Path) -> bool {
     data_dir.join(COPIED_GOSSIP).is_dir()
 }
 
@@ -77,7 +78,9 @@ fn has_copies(data_dir: &Path) -> bool {
 pub(crate) fn is_due(data_dir: &Path, is_server: bool) -> Result<bool, TakeoverError> {
     let has = |name: &&str| data_dir.join(name).exists();
     let prints = Fingerprints::read(data_dir, has_copies(data_dir))?;
-    match prints.changed(&[local_state::NAME, SERVER, COPIED_GOSSIP]) {
+    // Consul's server always writes its Raft log.
+    let has_client_run = || !has(&SERVER) && traces::has_started_since_stop(data_dir);
+    match prints.changed().or_else(|| has_client_run().then_some(fingerprints::GOSSIP_SNAPSHOT)) {
         Some(file) if is_server && has(&SERVER) => {
             Err(TakeoverError::Outdated { dir: data_dir.into(), file: file.to_owned() })
         }
@@ -138,7 +141,7 @@ pub(crate) fn run(data_dir: &Path, is_server: bool) -> Result<(), TakeoverError>
         Fingerprints::read(data_dir, has_copies)?.record(has_copies)
     };
     if is_due(data_dir, is_server)? {
-        take_over(data_dir)?;
+        take_over(data_dir, is_server)?;
         record()?;
     } else if let Err(error) = record() {
         // An agent must be able to restart on a full disk.
@@ -167,9 +170,15 @@ fn set_aside(data_dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-fn take_over(data_dir: &Path) -> Result<(), Error> {
+fn take_over(data_dir: &Path, is_server: bool) -> Result<(), Error> {
     let Found { records, problems } = read(data_dir)?;
+    let known_servers = data_dir.join(KNOWN_SERVERS_FILE);
+    let known = known_servers_after_consul(&fs::read(&known_servers).unwrap_or_default());
     set_aside(data_dir)?;
+    if !is_server {
+        write_atomically(&known_servers, known.as_bytes(), MODE)
+            .map_err(failed("write", &known_servers))?;
+    }
     let copies = data_dir.join(COPIES);
     fs::create_dir_all(copies.join("serf")).map_err(failed("create", &copies))?;
     for name in SHARED.into_iter().filter(|name| data_dir.join(name).exists()) {

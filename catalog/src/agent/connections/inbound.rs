@@ -9,7 +9,7 @@ use uwasa_core::time::MILLISECOND;
 use super::{Connections, claims};
 use crate::agent::io::{ClusterError, LinkId, Output};
 use crate::agent::requests::{Origin, Task};
-use crate::agent::shared::{Caller, ELECTION_GRACE};
+use crate::agent::shared::{Caller, ELECTION_GRACE, FormerServers};
 use crate::entry::Change;
 use crate::mutant::Mutant;
 use crate::rpc::{BackupCall, Credential, Hello, Message, Progress, RpcRequest, RpcResponse};
@@ -50,6 +50,7 @@ impl Connections<'_> {
                 foreign,
                 meter,
                 answered: Vec::new(),
+                former_servers: FormerServers::of(&peer).filter(|_| foreign.is_none()),
             },
         );
         if *sent != self.shared.hello {
@@ -73,7 +74,9 @@ impl Connections<'_> {
         let (awaits_restore, origin) = (self.shared.lacks_restore(), self.origin_for(&hello));
         let origin = origin.cloned().map(Box::new);
         let consul_servers = self.shared.awaited.released.clone();
-        let hello = Hello { datacenter, acl, awaits_restore, consul_servers, origin, ..hello };
+        let named_consul_servers = self.shared.awaited.named.clone();
+        let hello = Hello { datacenter, acl, awaits_restore, origin, ..hello };
+        let hello = Hello { consul_servers, named_consul_servers, ..hello };
         // Servers act on the greetings of a move, so an older one must not be the last on any of their links.
         let is_for_all = hello.halted_at.or(self.shared.hello.halted_at).is_some();
         let callers =
@@ -88,7 +91,7 @@ impl Connections<'_> {
 
     /// Takes the servers of Consul that a caller's greeting names, and passes them on to the other servers.
     fn follow_consul_servers(&mut self, peer: &Hello) {
-        if !peer.consul_servers.is_empty() {
+        if !peer.consul_servers.is_empty() || !peer.named_consul_servers.is_empty() {
             self.shared.learn_consul_servers(peer);
             self.review_hello();
         }
@@ -118,6 +121,7 @@ impl Connections<'_> {
         self.shared.review_awaited();
         if self.shared.hello.awaits_restore != self.shared.lacks_restore()
             || self.shared.hello.consul_servers != self.shared.awaited.released
+            || self.shared.hello.named_consul_servers != self.shared.awaited.named
             || self.shared.hello.origin.as_deref() != self.origin_for(&self.shared.hello)
         {
             self.set_hello(self.shared.hello.clone());

@@ -98,6 +98,14 @@ pub enum ClusterError {
          Consul. To begin empty instead, stop Consul's servers, and run for each of them: consul force-leave -prune NAME"
     )]
     AwaitsDataOf(String),
+    /// The caller has last worked with the servers of Consul with these names, and the cluster has restored no backup.
+    #[doc(hidden)]
+    #[error(
+        "this client comes from Consul's servers ({0}), whose data this cluster has not restored. If the cluster replaces them, \
+         run consul snapshot restore with a backup of Consul, which overwrites its data. To use the cluster as it is, run: \
+         consul force-leave -prune NAME"
+    )]
+    ComesFromConsul(String),
     /// An error of another server that says nothing about the request, as it was sent.
     #[doc(hidden)]
     #[error("{0}")]
@@ -127,6 +135,11 @@ impl From<&ClusterError> for api::Reply {
 }
 
 impl ClusterError {
+    /// Whether a restore of Consul's backup ends this error.
+    pub(in crate::agent) const fn is_before_restore(&self) -> bool {
+        matches!(self, Self::AwaitsRestore | Self::AwaitsDataOf(_) | Self::ComesFromConsul(_))
+    }
+
     /// Whether no leader or server was available.
     #[must_use]
     pub fn is_unavailable(&self) -> bool {
@@ -142,6 +155,7 @@ impl ClusterError {
             | Self::NotPrimary
             | Self::AwaitsRestore
             | Self::AwaitsDataOf(_)
+            | Self::ComesFromConsul(_)
             | Self::Full(_)
             | Self::Local(Failed::Full { .. })
             | Self::Remote(_) => true,

@@ -111,6 +111,9 @@ impl Requests<'_> {
         if self.shared.is_for_elsewhere(&task.request) {
             return self.send_to_datacenter(task);
         }
+        if let Some(error) = self.refusal_of_caller(&task) {
+            return self.finish(task, Err(error));
+        }
         if self.serves_as_follower(&task) {
             return self.execute(task, false);
         }

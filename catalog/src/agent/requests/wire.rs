@@ -63,9 +63,7 @@ impl Requests<'_> {
         match &*task.request {
             _ if error.is_outdated() => RpcResponse::Outdated,
             // A view keeps its rows as in any outage.
-            _ if matches!(error, ClusterError::AwaitsRestore | ClusterError::AwaitsDataOf(_))
-                && task.followed_call().is_some() =>
-            {
+            _ if error.is_before_restore() && task.followed_call().is_some() => {
                 RpcResponse::NotLeader
             }
             RpcRequest::Api(_) if tries_elsewhere => RpcResponse::NotLeader,
@@ -76,9 +74,7 @@ impl Requests<'_> {
                     | ClusterError::Unreachable
                     | ClusterError::Denied(_)
                     | ClusterError::NotPrimary
-                    | ClusterError::AwaitsRestore
-                    | ClusterError::AwaitsDataOf(_)
-            ) =>
+            ) || error.is_before_restore() =>
             {
                 RpcResponse::Done(Err(error.to_string()))
             }

@@ -1,25 +1,46 @@
-//! The servers of HashiCorp's Consul whose data a new cluster waits for, when no data directory shows that it replaces them.
+//! Who must wait for the data of HashiCorp's Consul, when no data directory shows that a cluster replaces its servers.
 //!
 //! Gossip alone does not tell a new server of them, because it passes on no member that has failed. So a client that has last worked
-//! with Consul's servers names them in its greeting, and the servers pass the names to each other in theirs. The wait ends with
-//! the restore, or when an operator has pruned every name.
+//! with Consul's servers names them in its greeting, and the servers pass the names to each other in theirs. A cluster that holds
+//! nothing yet then refuses everybody. Any other cluster may be an established one, so it refuses only such clients. Both end with
+//! the restore, or when an operator prunes the names.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::collections::CollectTree as _;
 
-use super::Shared;
 use super::known_servers::Cluster;
 use super::servers::{is_server_node, is_unused};
-use crate::agent::io::{ClusterError, Output};
+use super::{CHECK, Shared};
+use crate::agent::io::{ClusterError, LinkId, Output};
+use crate::entry::Node;
 use crate::rpc::Hello;
 use crate::storage::Files;
+use crate::store::Store;
 
 /// It lies beside the Raft log, so that it is deleted with the cluster to which it applies.
 const FILE: &str = "server/consul-servers.json";
 /// Any client may send names, and each greeting of a server repeats them.
 const NAMES_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 255;
+/// Stands for the servers of a client that knows none by name, because only Consul's own program has called them.
+const UNNAMED: &str = "unnamed";
+
+/// What a client has said in its greeting of the servers of Consul with which it has last worked.
+pub(in crate::agent) struct FormerServers {
+    names: String,
+    are_in_gossip: bool,
+}
+
+impl FormerServers {
+    pub(in crate::agent) fn of(peer: &Hello) -> Option<Box<Self>> {
+        (peer.id == 0 && !peer.named_consul_servers.is_empty()).then(|| {
+            let names = peer.named_consul_servers.iter().take(NAMES_MAX).map(String::as_str);
+            let names = Vec::from_iter(names).join(", ");
+            Box::new(Self { names, are_in_gossip: peer.lists_consul_servers })
+        })
+    }
+}
 
 #[derive(Default)]
 pub(in crate::agent) struct Awaited {
@@ -27,6 +48,10 @@ pub(in crate::agent) struct Awaited {
     pub(in crate::agent) released: BTreeMap<String, bool>,
     /// What the data directory has.
     saved: BTreeMap<String, bool>,
+    /// The names that clients have sent. They stop a cluster only while it holds nothing.
+    pub(in crate::agent) named: BTreeSet<String>,
+    /// The cluster has held something since this server's start.
+    is_established: bool,
     /// The names for whose data this server waits now.
     pub(in crate::agent) names: Vec<String>,
 }
@@ -36,7 +61,7 @@ impl Awaited {
     pub(super) fn read(files: &dyn Files) -> Self {
         let saved: BTreeMap<String, bool> =
             serde_json::from_slice(&files.read(FILE).unwrap_or_default()).unwrap_or_default();
-        Self { released: saved.clone(), saved, names: Vec::new() }
+        Self { released: saved.clone(), saved, ..Self::default() }
     }
 
     fn add(&mut self, name: &str, is_released: bool) {
@@ -46,6 +71,16 @@ impl Awaited {
             self.released.insert(name.to_owned(), is_released);
         }
     }
+
+    /// Whether an operator has chosen to go on without Consul's data.
+    fn has_release(&self) -> bool {
+        self.released.values().any(|it| *it)
+    }
+}
+
+/// Whether the catalog has this node only because the leader has met it in gossip. Its own agent would add the address `wan`.
+fn is_only_met(store: &Store, node: &Node) -> bool {
+    store.checks().get(&node.name, CHECK).is_some() && !node.tagged_addresses.contains_key("wan")
 }
 
 impl Shared {
@@ -59,69 +94,96 @@ impl Shared {
         self.is_server() && !self.settings.begins_empty && is_unused(&self.view.store)
     }
 
-    /// Whether the catalog has no client and no service yet. A cluster that has either may be an established one, which a stray
-    /// server of Consul must not stop. Only the greeting of a client from Consul's servers makes such a cluster wait.
-    fn is_newly_founded(&self) -> bool {
+    /// Whether the cluster has no data, no service, no ACL policy and no client that has registered itself.
+    fn holds_nothing(&self) -> bool {
         let store = &*self.view.store;
         let is_server = |node: &str| {
             is_server_node(store, node)
                 || self.view.status.servers.all().any(|(_, peer)| peer.name == node)
         };
-        store.nodes().all().all(|row| is_server(&row.node.name))
+        is_unused(store)
+            && !store.acls().has_own_policies()
             && store.services().all().all(|row| row.service.id == "consul")
+            && store
+                .nodes()
+                .all()
+                .all(|it| is_server(&it.node.name) || is_only_met(store, &it.node))
     }
 
     /// On a client: brings the names for its next greetings up to date.
     pub(in crate::agent) fn name_consul_servers(&mut self) {
-        let memory = &self.discovery.chooser.memory;
-        self.hello.consul_servers = if memory.own == Some(Cluster::Consul) {
-            let names = memory.addresses.keys().cloned().chain(self.listed_consul_servers());
-            let awaited = names.map(|name| (name, false));
-            let pruned = self.awaited.released.clone();
-            awaited.filter(|it| !pruned.contains_key(&it.0)).chain(pruned.clone()).collect_tree()
-        } else {
-            BTreeMap::new()
-        };
+        let (memory, mut names) = (&self.discovery.chooser.memory, BTreeSet::new());
+        let is_from_consul = memory.own == Some(Cluster::Consul);
+        let listed = if is_from_consul { self.listed_consul_servers() } else { Vec::new() };
+        self.hello.lists_consul_servers = !listed.is_empty();
+        if is_from_consul {
+            names = memory.addresses.keys().cloned().chain(listed).collect_tree();
+            names.extend(names.is_empty().then(|| UNNAMED.to_owned()));
+        }
+        self.hello.named_consul_servers = names;
+        self.hello.consul_servers.clone_from(&self.awaited.released);
     }
 
     /// On a server: takes the names in the greeting of a client or of another server.
     pub(in crate::agent) fn learn_consul_servers(&mut self, peer: &Hello) {
-        if !peer.is_foreign(&self.datacenter)
-            && !peer.is_stranger_to(self.hello.cluster)
-            && self.may_await()
+        if peer.is_foreign(&self.datacenter)
+            || peer.is_stranger_to(self.hello.cluster)
+            || self.view.store.restored_at().is_some()
         {
-            for (name, is_released) in &peer.consul_servers {
+            return;
+        }
+        for (name, is_released) in &peer.consul_servers {
+            if *is_released || peer.id != 0 && self.may_await() {
                 self.awaited.add(name, *is_released);
             }
         }
+        for name in peer.named_consul_servers.iter().filter(|it| it.len() <= NAME_BYTES_MAX) {
+            if self.awaited.named.len() < NAMES_MAX {
+                self.awaited.named.insert(name.clone());
+            }
+        }
+    }
+
+    /// The refusal for the client on this link, if that has come from Consul's servers and would miss their data here.
+    pub(in crate::agent) fn refusal_of_client(&mut self, link: LinkId) -> Option<ClusterError> {
+        let former = &mut self.links.accepted.get_mut(&link)?.former_servers;
+        let store = &self.view.store;
+        let is_settled = store.restored_at().is_some()
+            || self.settings.begins_empty
+            || self.awaited.has_release();
+        // A client that meets a cluster with keys, and has nothing of Consul in its gossip, was pointed at that cluster on purpose.
+        former.take_if(|it| is_settled || !store.is_blank() && !it.are_in_gossip);
+        former.as_ref().map(|it| ClusterError::ComesFromConsul(it.names.clone()))
     }
 
     /// An operator has pruned the member of this name. Returns whether it is a server of Consul that was not released yet.
     pub(in crate::agent) fn release_consul_server(&mut self, name: &str) -> bool {
         let is_listed = self.members.get(name).is_some_and(|it| it.consul.is_some());
-        let is_awaited = match self.hello.consul_servers.get(name) {
-            Some(is_released) => !is_released,
-            None => is_listed && self.may_await(),
-        };
+        let is_unrestored = self.is_server() && self.view.store.restored_at().is_none();
+        let is_awaited = self.hello.awaits_data_of(name)
+            || is_listed && is_unrestored && !self.awaited.released.contains_key(name);
         if is_awaited {
             self.awaited.add(name, true);
+            self.awaited.add(UNNAMED, true);
         }
         is_awaited
     }
 
     /// On a server: decides for whose data it waits, and saves what it has learned.
     pub(in crate::agent) fn review_awaited(&mut self) {
-        let mut listed = Vec::new();
+        self.awaited.is_established = self.awaited.is_established || !self.holds_nothing();
+        let mut listed = BTreeSet::new();
         if !self.may_await() {
             self.awaited.released.values_mut().for_each(|it| *it = true);
-        } else if self.is_newly_founded() {
-            listed = self.listed_consul_servers();
+        } else if !self.awaited.is_established {
+            listed.extend(self.listed_consul_servers());
+            listed.extend(self.awaited.named.iter().cloned());
         }
         // The state of a server that joins an established cluster looks new for a while, so only the leader makes the wait last.
         if self.is_leader() {
             listed.iter().for_each(|name| self.awaited.add(name, false));
         }
-        let Awaited { released, saved, names } = &mut self.awaited;
+        let Awaited { released, saved, names, .. } = &mut self.awaited;
         listed.retain(|name| !released.contains_key(name));
         let known = released.iter().filter(|it| !*it.1).map(|it| it.0.clone());
         let had_none = std::mem::replace(names, known.chain(listed).collect()).is_empty();

@@ -41,6 +41,9 @@ impl Shared {
         // These servers work, so a later move must wait for their data even if one has the name of a pruned member.
         self.awaited.released.clear();
         self.remember_choice(before);
+        if before != self.discovery.chooser.memory.own {
+            self.name_consul_servers();
+        }
     }
 
     /// Saves the memory of a client whose own cluster may have been another one `before`.

@@ -110,6 +110,18 @@ impl KnownServers {
     }
 }
 
+/// The file of a client whose data directory Consul has used last. `earlier` is the file from before that, or empty.
+#[doc(hidden)]
+#[must_use]
+pub fn known_servers_after_consul(earlier: &[u8]) -> String {
+    let KnownServers { own, mut rivals, addresses, .. } = KnownServers::decode(earlier);
+    // After a way back, the data of the cluster that the client had is outdated. If Consul ran only by accident, that cluster is
+    // still at the remembered addresses, where the client accepts it.
+    rivals.extend(own.and_then(Cluster::id));
+    let own = Some(Cluster::Consul);
+    KnownServers { own, rivals, addresses, ..KnownServers::default() }.encode()
+}
+
 impl Shared {
     /// Saves what this agent knows of its servers, if that has changed.
     pub(in crate::agent) fn remember_servers(&mut self) {
@@ -154,6 +166,15 @@ mod tests {
         let known =
             KnownServers::decode(br#"{"addresses":{},"cluster":null,"consul":true,"rivals":[]}"#);
         assert_eq!(KnownServers::decode(known.encode().as_bytes()).own, Some(Cluster::Consul));
+    }
+
+    #[test]
+    fn a_takeover_makes_consul_the_own_cluster_and_the_former_one_a_rival() {
+        for (earlier, rivals) in [("", vec![]), (r#"{"cluster":7,"rivals":[3]}"#, vec![3, 7])] {
+            let file = known_servers_after_consul(earlier.as_bytes());
+            let known = KnownServers::decode(file.as_bytes());
+            assert_eq!((known.own, Vec::from_iter(known.rivals)), (Some(Cluster::Consul), rivals));
+        }
     }
 
     /// A client of 0.1.7 wrote this file, after a migration from Consul and then a rebuild from a backup.

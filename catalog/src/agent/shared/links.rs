@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
+use super::awaited::FormerServers;
 use super::holders::Holders;
 use crate::agent::io::LinkId;
 use crate::agent::meter::Meter;
@@ -83,6 +84,8 @@ pub(in crate::agent) struct Caller {
     pub(in crate::agent) meter: Meter,
     /// Its followed subscriptions that were answered since its last ping.
     pub(in crate::agent) answered: Vec<u64>,
+    /// For a client that has come from Consul's servers, until this server has agreed to serve it.
+    pub(in crate::agent) former_servers: Option<Box<FormerServers>>,
 }
 
 #[derive(Default)]

@@ -32,11 +32,12 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
 
 use awaited::Awaited;
+pub(super) use awaited::FormerServers;
 pub(super) use choice::REVIEW_INTERVAL;
 pub use choice::{Claim, ClaimError};
 use consul_servers::ConsulServers;
 pub(super) use discovery::Discovery;
-pub use known_servers::FILE;
+pub use known_servers::{FILE, known_servers_after_consul};
 pub(super) use links::{Caller, ELECTION_GRACE, Link, Links, Open, PROBE_TIMEOUT};
 pub(super) use members::{
     CHECK, Members, alive, ensure_free, health, holds, may_register, node_of,

@@ -163,6 +163,11 @@ static BUILT_INS: LazyLock<Arc<Acls>> = LazyLock::new(|| {
 });
 
 impl Acls {
+    /// Whether there is a policy besides the built-in ones.
+    pub(crate) fn has_own_policies(&self) -> bool {
+        self.policies.all().any(|row| row.create_index > BUILT_IN)
+    }
+
     pub(crate) fn token(&self, accessor: Uuid) -> Option<&AclRow<Token>> {
         self.tokens.get(&accessor).map(Arc::as_ref)
     }

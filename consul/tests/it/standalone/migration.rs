@@ -283,13 +283,68 @@ fn new_times_and_deleted_files_of_consul_are_no_second_move() {
 }
 
 #[test]
-fn the_times_of_the_files_show_a_second_move_after_a_release_without_fingerprints() {
+fn without_fingerprints_the_gossip_snapshot_shows_a_second_move_and_file_times_do_not() {
     let mut agent = moved_server();
-    fs::remove_file(agent.dir.path().join("data/consul-fingerprints")).unwrap();
-    set_time(&agent, "raft/raft.db", SystemTime::now() + Duration::from_secs(600));
-    assert_refuses_to_start(&mut agent);
-    set_time(&agent, "raft/raft.db", SystemTime::UNIX_EPOCH);
-    assert_eq!(agent.start().ready().get("/v1/kv/count?raw"), 2);
+    let data = agent.dir.path().join("data");
+    let original = fs::read_to_string(data.join("serf/local.snapshot")).unwrap();
+    let compacted = "alive: a 127.0.0.1:1\nclock: 50\nevent-clock: 1\nquery-clock: 0\n";
+    let later = SystemTime::now() + Duration::from_secs(600);
+    for (appended, copy, time, is_refused) in [
+        ("", None, later, false),
+        ("torn", None, later, false),
+        ("clock: 9\n", None, later, true),
+        // Uwasa has gone on after Consul's run.
+        ("clock: 9\n", None, SystemTime::UNIX_EPOCH, false),
+        ("", Some(compacted), later, false),
+        ("clock: 51\n", Some(compacted), later, true),
+    ] {
+        drop(fs::remove_file(data.join("consul-fingerprints")));
+        fs::write(data.join("serf/local.snapshot"), format!("{original}{appended}")).unwrap();
+        fs::write(data.join("uwasa/serf/local.snapshot"), copy.unwrap_or(&original)).unwrap();
+        ["serf/local.snapshot", "raft/raft.db"].iter().for_each(|it| set_time(&agent, it, time));
+        if is_refused {
+            assert_refuses_to_start(&mut agent);
+        } else {
+            assert_eq!(agent.start().ready().get("/v1/kv/count?raw"), 2);
+            agent.stop(Signal::SIGKILL);
+        }
+    }
+}
+
+#[test]
+fn a_client_that_began_as_uwasa_notices_a_run_of_consul_but_not_its_own_restarts() {
+    let mut agent = Agent::new(&json!({}), false);
+    let snapshot = agent.dir.path().join("data/serf/local.snapshot");
+    let has_old = |agent: &mut Agent| {
+        agent.start();
+        wait_for("the agent answers", || agent.try_get("/v1/agent/services"))["old"].is_object()
+    };
+    assert!(!has_old(&mut agent));
+    put(&agent, "/v1/agent/service/register", &json!({"Name": "old"}));
+    for signal in [Signal::SIGTERM, Signal::SIGKILL] {
+        agent.stop(signal);
+        assert!(has_old(&mut agent));
+    }
+    agent.stop(Signal::SIGTERM);
+    // Consul begins with the same line as Uwasa.
+    let lines = fs::read_to_string(&snapshot).unwrap();
+    fs::write(&snapshot, format!("{lines}{}\n", lines.lines().next().unwrap())).unwrap();
+    assert!(!has_old(&mut agent));
+}
+
+#[test]
+fn the_note_of_a_stop_of_0_2_0_opens() {
+    let mut agent = Agent::new(&json!({}), false);
+    let data = agent.dir.path().join("data");
+    ["local", "serf"].iter().for_each(|it| fs::create_dir_all(data.join(it)).unwrap());
+    let sample = include_str!("../../data/from-consul/stopped.tmp");
+    fs::write(data.join("local/stopped.tmp"), sample).unwrap();
+    fs::write(data.join("serf/local.snapshot"), "alive: golden 127.0.0.1:8301\n".repeat(2))
+        .unwrap();
+    agent.start();
+    wait_for("the older files are set aside", || {
+        data.join("earlier-move-1").exists().then_some(())
+    });
 }
 
 #[test]

@@ -7,7 +7,10 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT};
-use crate::agent::{ConsulServer, Input, KNOWN_SERVERS_FILE, Member, MemberStatus, Output};
+use crate::agent::{
+    ConsulServer, Input, KNOWN_SERVERS_FILE, Member, MemberStatus, Output,
+    known_servers_after_consul,
+};
 use crate::rpc::{Hello, Message};
 use crate::storage::{Files as _, MemoryFiles};
 
@@ -34,16 +37,24 @@ fn restart(net: &mut Net, n: u8) {
 /// Starts a client that has last worked with Consul's servers `a` and `b`, which gossip no longer lists.
 fn start_client_of_consul(net: &mut Net) {
     let addresses = json!({"a": "192.0.2.8:8300", "b": "192.0.2.9:8300"});
-    let (known, disk) = (json!({"addresses": addresses, "consul": true}), MemoryFiles::new());
-    disk.replace(KNOWN_SERVERS_FILE, known.to_string().as_bytes()).unwrap();
+    start_client(net, &json!({"addresses": addresses, "consul": true}).to_string());
+}
+
+fn start_client(net: &mut Net, known_servers: &str) {
+    let disk = MemoryFiles::new();
+    disk.replace(KNOWN_SERVERS_FILE, known_servers.as_bytes()).unwrap();
     net.disks.insert(CLIENT, disk);
     restart(net, CLIENT);
 }
 
 fn meet_consul(net: &mut Net) {
-    let member = Member::new("a", [192, 0, 2, 8].into(), MemberStatus::Alive, "a", None);
+    list_consul(net, PRIMARY, MemberStatus::Alive);
+}
+
+fn list_consul(net: &mut Net, n: u8, status: MemberStatus) {
+    let member = Member::new("a", [192, 0, 2, 8].into(), status, "a", Some(8300));
     let tags = [("role", "consul"), ("acls", "0")].into_iter().collect();
-    net.input(PRIMARY, Input::Member(Arc::new(member.with_consul(ConsulServer::of(&tags)))));
+    net.input(n, Input::Member(Arc::new(member.with_consul(ConsulServer::of(&tags)))));
     net.pass(3);
 }
 
@@ -65,9 +76,9 @@ fn waits(net: &mut Net, n: u8) -> bool {
 fn a_client_of_consul_makes_new_servers_wait_until_every_name_is_pruned() {
     for at in [PRIMARY, CLIENT] {
         let mut net = new_server();
+        start_client_of_consul(&mut net);
         net.ok(PRIMARY, ROOT, "agent/service/register", &json!({"Name": "exporter"}));
         net.pass(3);
-        start_client_of_consul(&mut net);
         assert!(waits(&mut net, CLIENT) && waits(&mut net, PRIMARY));
         assert!(prune(&mut net, at, "a") && !prune(&mut net, at, "unknown"));
         assert!(waits(&mut net, CLIENT));
@@ -98,22 +109,48 @@ fn a_member_that_gossip_reaps_is_still_awaited() {
 }
 
 #[test]
-fn an_established_cluster_serves_beside_a_server_of_consul() {
-    for (path, body, holds_data) in [
-        ("agent/service/register", json!({"Name": "web"}), false),
-        ("catalog/register", json!({"Node": "outside", "Address": "192.0.2.7"}), false),
-        ("query", json!({"Name": "q", "Service": {"Service": "web"}}), true),
-        ("kv/own", json!(1), true),
+fn an_established_cluster_refuses_only_the_client_that_comes_from_consul() {
+    for (path, body) in [
+        ("agent/service/register", json!({"Name": "web"})),
+        ("catalog/register", json!({"Node": "outside", "Address": "192.0.2.7"})),
+        ("query", json!({"Name": "q", "Service": {"Service": "web"}})),
+        ("acl/policy", json!({"Name": "p"})),
     ] {
-        let mut net = new_server();
-        net.ok(PRIMARY, ROOT, path, &body);
-        net.pass(3);
-        meet_consul(&mut net);
-        if holds_data {
+        for at in [PRIMARY, CLIENT] {
+            let mut net = new_server();
+            net.ok(PRIMARY, ROOT, path, &body);
+            net.pass(3);
+            meet_consul(&mut net);
             start_client_of_consul(&mut net);
+            assert!(waits(&mut net, CLIENT), "{path}");
+            net.ok(PRIMARY, ROOT, "session/create", &json!({"Checks": []}));
+            assert!(waits(&mut net, CLIENT), "{path}");
+            assert!(prune(&mut net, at, "b") && !waits(&mut net, CLIENT), "{path}");
         }
-        assert!(!waits(&mut net, PRIMARY), "{path}");
     }
+}
+
+#[test]
+fn keys_satisfy_a_client_of_consul_only_if_its_gossip_lists_no_server_of_consul() {
+    for is_listed in [false, true] {
+        let mut net = new_server();
+        assert!(!waits(&mut net, PRIMARY));
+        net.isolated.insert(PRIMARY);
+        start_client_of_consul(&mut net);
+        if is_listed {
+            list_consul(&mut net, CLIENT, MemberStatus::Failed);
+        }
+        restart(&mut net, PRIMARY);
+        assert_eq!((waits(&mut net, CLIENT), waits(&mut net, PRIMARY)), (is_listed, false));
+    }
+}
+
+#[test]
+fn a_client_that_has_never_called_consuls_servers_still_waits_for_their_data() {
+    let mut net = new_server();
+    start_client(&mut net, &known_servers_after_consul(b""));
+    assert!(waits(&mut net, CLIENT) && waits(&mut net, PRIMARY));
+    assert!(prune(&mut net, PRIMARY, "unnamed") && !waits(&mut net, CLIENT));
 }
 
 #[test]

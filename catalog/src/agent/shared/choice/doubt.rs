@@ -12,6 +12,8 @@ pub(super) enum Reason {
     NoLeader,
     /// The client's own cluster has no live server, and the client knows the other one to be wrong.
     Refused,
+    /// The same, where the client's own servers are Consul's, and the other cluster has restored a backup of Consul before.
+    EarlierMove,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -54,6 +56,12 @@ impl fmt::Display for Doubt {
                 "no server of this agent's cluster{named} is alive, and the agent refuses the cluster of {other}, which is \
                  retired, a copy, or somebody else's. Start its own servers. To use the other cluster instead, run on one of its \
                  servers"
+            ),
+            Reason::EarlierMove => write!(
+                f,
+                "no server of Consul{named} is alive, and the cluster of {other} may have the outdated data of an earlier move. \
+                 To move again, stop its servers, move server/ out of their data directories, start them, and restore a new \
+                 backup of Consul. Only if its data is current, run on one of its servers"
             ),
         }?;
         f.write_str(": consul operator claim-clients")

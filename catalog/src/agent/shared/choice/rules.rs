@@ -146,7 +146,9 @@ fn refuse(memory: &KnownServers, scene: &Scene) -> Choice {
         return Choice::Search;
     };
     let own = memory.addresses.keys().filter(|name| !wrong.servers.contains(name));
-    Choice::Wait(Doubt::new(Reason::Refused, own.cloned().collect(), wrong.servers.clone()))
+    let has_moved = memory.own == Some(Cluster::Consul) && !wrong.consul_servers.is_empty();
+    let reason = if has_moved { Reason::EarlierMove } else { Reason::Refused };
+    Choice::Wait(Doubt::new(reason, own.cloned().collect(), wrong.servers.clone()))
 }
 
 /// The only cluster that is not down, unless one of the others may have come from it.

@@ -115,6 +115,7 @@ fn a_client_refuses_a_wrong_cluster_unless_that_has_taken_the_place_of_its_own()
         ("A ~X", "X=", Some('X'), None),
         ("A ~X", "X Y", Some('Y'), None),
         ("H ~X", "X", None, Some(Refused)),
+        ("H ~M", "M", None, Some(EarlierMove)),
         ("X met", "H", None, Some(Refused)),
         ("X met", "H=", Some('H'), None),
         // A successor that has appeared beside the working cluster is a copy.
@@ -166,6 +167,7 @@ fn every_doubt_names_the_servers_and_the_command() {
         ("", "A B", ["a1", "b1"]),
         ("A", "A- X", ["(a1)", "x1"]),
         ("B <A", "A", ["(own1)", "a1"]),
+        ("H ~M", "M", ["m1", "move server/"]),
     ] {
         let text = decide(memory, seen).doubt().map(ToString::to_string).unwrap_or_default();
         assert!(names.iter().all(|it| text.contains(it)), "{text}");
