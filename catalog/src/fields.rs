@@ -40,7 +40,6 @@ impl Style {
 
 /// A field that is invalid or unknown, and where it is in the document.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct FieldError {
     /// Its path, such as `services.checks.ttl`; empty for the document itself.
     pub path: String,
@@ -58,7 +57,6 @@ impl FieldError {
     }
 
     /// Removes a misplaced value from the reason: it may be a secret.
-    #[doc(hidden)]
     pub fn redact(&mut self) {
         self.reason = self.redacted.take().or_else(|| self.reason.take());
     }
@@ -153,7 +151,6 @@ impl Fields {
     }
 
     /// The value of a field, which is not taken.
-    #[doc(hidden)]
     #[must_use]
     pub fn peek(&self, name: &str) -> Option<&Value> {
         let mut fields = self.rest.iter().rev();
@@ -173,7 +170,6 @@ impl Fields {
     }
 
     /// Records an error whose message ends with `quote`, which [`FieldError::redact`] removes.
-    #[doc(hidden)]
     pub fn misplaced(&mut self, name: &str, why: &str, quote: &str) {
         if self.problems.len() < PROBLEMS_MAX {
             let error = FieldError::new(self.at(name), Some(format!("{why}{quote}")));

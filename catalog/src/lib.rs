@@ -19,6 +19,10 @@
 //! ```
 
 #![allow(
+    missing_docs,
+    reason = "an internal crate, whose items are public only for the other crates of the workspace"
+)]
+#![allow(
     clippy::wildcard_enum_match_arm,
     reason = "most code picks one kind of JSON value, record or outcome, and treats the others alike"
 )]
@@ -26,10 +30,8 @@
 pub mod acl;
 pub mod agent;
 pub mod api;
-#[doc(hidden)]
 pub mod auto_encrypt;
 pub mod dns;
-#[doc(hidden)]
 pub mod egress;
 pub mod entry;
 pub mod fields;
@@ -38,14 +40,10 @@ mod footprint;
 pub mod http;
 mod invariant;
 mod json;
-#[doc(hidden)]
 pub mod jwt;
 pub mod local;
-#[doc(hidden)]
 pub mod lock;
-#[doc(hidden)]
 pub mod login;
-#[doc(hidden)]
 pub mod memo;
 pub mod mutant;
 mod proxy;

@@ -4,9 +4,12 @@
 //! directories. Flags, and checks that need the machine (addresses, certificates, users), are in the agents.
 //! Nothing here is a stable API.
 
+#![allow(
+    missing_docs,
+    reason = "an internal crate, whose items are public only for the other crates of the workspace"
+)]
+
 #[cfg(feature = "consul")]
-#[doc(hidden)]
 pub mod consul;
 
-#[doc(hidden)]
 pub use uwasa_config_serf::{files, go, nearest, serf};

@@ -14,7 +14,6 @@ static ASKED: Mutex<Vec<(String, Program)>> = Mutex::new(Vec::new());
 
 /// A program that a machine may lack. `CONTRIBUTING.md` and `.ci/plain-path` list each one too.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 #[expect(missing_docs, reason = "each is named after its program")]
 pub enum Program {
     Busybox,

@@ -29,7 +29,6 @@ impl Agent {
     }
 
     /// [`Self::join`] for a list from flags or files, which may name programs. Never pass it the addresses of a request.
-    #[doc(hidden)]
     pub async fn join_configured(&self, list: &[String], replay: bool) -> Joined {
         let attempt = async {
             let (joined, expanded) = self.try_join_configured(list, replay).await;
@@ -42,7 +41,6 @@ impl Agent {
     }
 
     /// [`Self::try_join`] for such a list. Its plain addresses do not wait for its programs.
-    #[doc(hidden)]
     pub async fn try_join_configured(&self, list: &[String], replay: bool) -> (Joined, Expanded) {
         let (programs, plain) = lookup::partition(list);
         let by_programs = async {
@@ -106,7 +104,6 @@ impl Agent {
     }
 
     /// Joins the seeds that are not members, if they belong to this cluster. Returns how many it has joined.
-    #[doc(hidden)]
     pub async fn rejoin(&self, words: &[String], replay: bool) -> u32 {
         let seeds = self.resolve(words).await.into_iter().collect();
         self.driver.rejoin_seeds(seeds, replay).await.contacted

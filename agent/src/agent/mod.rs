@@ -7,7 +7,6 @@ mod answers;
 mod errors;
 mod joins;
 mod keys;
-#[doc(hidden)]
 pub mod lookup;
 mod paths;
 mod shown;
@@ -330,7 +329,6 @@ impl Agent {
     ///
     /// # Errors
     /// The file cannot be created.
-    #[doc(hidden)]
     pub fn start_recorder(&self, settings: &FlightSettings) -> Result<FlightGuard, FlightError> {
         let file = settings.create()?;
         let guard = file.guard();

@@ -45,7 +45,6 @@ pub fn read_text(path: &Path) -> Result<String, ReadError> {
 ///
 /// # Errors
 /// As [`read_text`].
-#[doc(hidden)]
 pub fn read_bytes(path: &Path) -> Result<Vec<u8>, ReadError> {
     read(path, files::BYTES_MAX)
 }

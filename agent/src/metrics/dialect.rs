@@ -61,7 +61,6 @@ impl Recent {
     }
 }
 
-#[doc(hidden)]
 impl Telemetry {
     /// To be called before the first value. Only the first call counts.
     pub fn set_dialect(&self, dialect: Dialect) {

@@ -28,11 +28,9 @@ use crate::agent::Agent;
 use crate::go::errors::os_text;
 use crate::sockets;
 use crate::task::spawn;
-#[doc(hidden)]
 pub use dialect::{Dialect, Total};
 pub use exposition::Exposition;
 pub use figures::Figure;
-#[doc(hidden)]
 pub use process::runtime as runtime_gauges;
 use push::Pending;
 pub use store::Kind;

@@ -23,7 +23,6 @@ pub(crate) type RulesId = Uuid;
 
 /// Why a request is refused. Clients look for the first words of both texts.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
-#[non_exhaustive]
 pub enum Denied {
     /// The token is unknown, deleted or expired.
     #[error("{NOT_FOUND}")]
@@ -54,7 +53,6 @@ impl Denied {
     }
 
     /// Whether the body of a 403 response, which a server may have rendered, blames a token other than the anonymous one.
-    #[doc(hidden)]
     #[must_use]
     pub fn blames_token(body: &[u8]) -> bool {
         body.starts_with(NOT_FOUND.as_bytes())
@@ -180,7 +178,6 @@ impl Authorizer {
     }
 
     /// Equal for callers with the same rules; nil for one without any. It says nothing about the default policy.
-    #[doc(hidden)]
     pub fn rules_id(&self) -> RulesId {
         if self.sets().is_empty() {
             return RulesId::nil();

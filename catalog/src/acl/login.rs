@@ -5,7 +5,6 @@ use uuid::Uuid;
 
 /// An issuer of identities that this datacenter trusts.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct AuthMethod {
     pub name: String,
     /// The field `Type`. Only a backup of Consul can bring another one than `jwt`.
@@ -22,7 +21,6 @@ pub struct AuthMethod {
 
 /// Which identities of an auth method get which grant.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct BindingRule {
     /// Nil in a request that creates the rule.
     pub id: Uuid,

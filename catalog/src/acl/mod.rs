@@ -22,19 +22,16 @@ pub use audit::{Audit, Finding};
 pub(crate) use authorizer::RulesId;
 pub use authorizer::{Authorizer, DefaultPolicy, Denied, Identity};
 pub(crate) use authorizer::{Explanation, Subject};
-#[doc(hidden)]
 pub use login::{AuthMethod, BindingRule};
 pub use object::ANONYMOUS_SECRET;
 pub(crate) use object::{
     ANONYMOUS, GLOBAL_MANAGEMENT, GLOBAL_READ_ONLY, Grants, Object, Role, Token, parse_time,
 };
-#[doc(hidden)]
 pub use object::{Kind, NodeIdentity, Policy, ServiceIdentity, format_time};
 pub use parse::{RuleError, parse_rules};
 pub use right::{Access, Resource, Right};
 pub use rule_set::Rule;
 pub(crate) use rule_set::{Level, RuleSet};
 pub use secret::{HIDDEN, Secret};
-#[doc(hidden)]
 pub use template::TemplatedPolicy;
 pub(crate) use template::{TEMPLATES, Template};

@@ -22,7 +22,6 @@ pub const ANONYMOUS_SECRET: &str = "anonymous";
 
 /// Named rules.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Policy {
     pub(crate) id: Uuid,
     pub name: String,
@@ -67,7 +66,6 @@ pub(crate) struct Grants {
 /// The rights that an instance of a service needs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-#[doc(hidden)]
 pub struct ServiceIdentity {
     pub service_name: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -77,7 +75,6 @@ pub struct ServiceIdentity {
 /// The rights that the agent of a node needs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-#[doc(hidden)]
 pub struct NodeIdentity {
     pub node_name: String,
     pub datacenter: String,
@@ -118,7 +115,6 @@ pub(crate) enum Object {
 
 /// Which of the three.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum Kind {
     Policy,
     Role,
@@ -237,7 +233,6 @@ impl Token {
 }
 
 /// Nanoseconds since 1970 as in RFC 3339. As in Go, the fraction has no trailing zeros.
-#[doc(hidden)]
 pub fn format_time(nanos: u64) -> String {
     let time = (DateTime::UNIX_EPOCH + Duration::from_nanos(nanos))
         .to_rfc3339_opts(SecondsFormat::Nanos, true);

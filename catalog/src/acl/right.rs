@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// A kind of resource.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Resource {
     /// A KV entry.
     Key,
@@ -34,7 +33,6 @@ pub enum Resource {
 /// A kind of access.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Access {
     /// Reading.
     Read,

@@ -87,7 +87,6 @@ impl Template {
 /// A link to a template. One from Consul may be unknown or invalid: it is kept, and gives no right.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-#[doc(hidden)]
 pub struct TemplatedPolicy {
     pub(crate) template_name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,5 +1,4 @@
 //! When an agent tries to join a gossip pool.
 
 pub use uwasa_server_types::JoinSchedule;
-#[doc(hidden)]
 pub use uwasa_server_types::{Contact, JoinStatus, PoolJoins};

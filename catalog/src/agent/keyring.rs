@@ -44,7 +44,6 @@ impl fmt::Display for Pool {
 /// What the members of one pool have answered.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct PoolReport {
     /// The live members.
     pub nodes: u32,

@@ -40,11 +40,7 @@ pub use io::{
     AclSettings, AgentTokens, CallError, ClusterError, Datacenter, DownPolicy, Gate, Input, LinkId,
     Member, Output, RequestId, Response, Settings, VERSION, WanMember, outcome,
 };
-#[doc(hidden)]
 pub use io::{ConsulServer, DialFailure, DialStage, SharedSnapshot, ViewState, answer_dns};
-#[doc(hidden)]
 pub use meter::{Meter, RateLimits};
-#[doc(hidden)]
 pub use requests::CachePolicy;
-#[doc(hidden)]
 pub use shared::{Claim, ClaimError, FILE as KNOWN_SERVERS_FILE, known_servers_after_consul};

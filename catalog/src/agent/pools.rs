@@ -5,7 +5,6 @@ use uwasa_core::tags::Tags;
 
 /// Why a member is refused.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
-#[non_exhaustive]
 pub enum WrongPool {
     /// It belongs to the LAN pool of another datacenter.
     #[error("Member '{name}' part of wrong datacenter '{datacenter}'")]

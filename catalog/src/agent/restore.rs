@@ -17,7 +17,6 @@ const WHOLE_BYTES_MAX: u64 = 32 << 20;
 
 /// Why a restore has failed.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum RestoreError {
     /// The driver could not read the backup to its end.
     #[error("the backup is damaged")]
@@ -86,7 +85,6 @@ impl Restore {
     }
 
     /// A request that changes nothing, and is refused if the restore would be.
-    #[doc(hidden)]
     #[must_use]
     pub fn probe(&self) -> RpcRequest {
         RpcRequest::backup(&self.datacenter, BackupCall::Restore(Step::Abort(self.id), 0))

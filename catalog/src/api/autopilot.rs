@@ -10,7 +10,6 @@ use crate::store::AutopilotRow;
 
 /// A summary of the servers' health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct ClusterHealth {
     /// All voters are healthy.
     pub is_healthy: bool,

@@ -15,7 +15,6 @@ pub(crate) const SETS_MAX: usize = 64;
 
 /// Which rows an extract holds, and their order.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Extract {
     pub root: RowSet,
     /// `?near`.
@@ -29,7 +28,6 @@ pub struct Extract {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ExtractCall {
     pub extract: Extract,
     /// What the subscriber has.
@@ -40,7 +38,6 @@ pub struct ExtractCall {
 
 /// Identifies a version of an extract. The subscriber returns it, so a server keeps nothing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Stamp {
     pub cursor: Cursor,
     pub checksum: u64,
@@ -50,7 +47,6 @@ pub struct Stamp {
 
 /// What accompanies the rows of an extract. Those are left out if the subscriber has them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct ExtractReply {
     pub stamp: Stamp,
     /// The datacenter of the rows.

@@ -36,47 +36,36 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::login::LoginWrite;
-#[doc(hidden)]
 pub use crate::query::Failover;
 pub use acl::AclWrite;
 pub(crate) use acl::{AclCopy, AclReply};
-#[doc(hidden)]
 pub use acl::{
     AclMutation, AclRead, Links, LoginRead, Reference, Resolver, TemplateRead, TokenDraft,
 };
 pub use autopilot::ClusterHealth;
 pub(crate) use extract::SETS_MAX;
-#[doc(hidden)]
 pub use extract::{Extract, ExtractCall, ExtractReply, Stamp};
 pub(crate) use impact::Impact;
 pub use operator::{Action, Cluster, Operator, ServerInfo, lists_server};
-#[doc(hidden)]
 pub use query::Execution;
 pub(crate) use query::{InvalidQuery, PREFIX_MATCH, check_query, resolve as resolve_query};
-#[doc(hidden)]
 pub use read::Query;
 pub(crate) use read::WAIT_MAX;
 pub use read::{Consistency, Read, Wait};
 pub(crate) use reply::NO_PATH;
 pub use reply::{Body, Error, QueryMeta, Reply};
-#[doc(hidden)]
 pub use selection::{FilterText, Selection};
 pub use session::renewed;
 pub(crate) use session::{check_ttl, session_not_found};
 pub(crate) use shared::{QUICK_BYTES, is_small};
-#[doc(hidden)]
 pub use subscription::DeltaReply;
 pub(crate) use subscription::TOKENS_MAX;
-#[doc(hidden)]
 pub use subscription::{Cursor, DeltaCall};
-#[doc(hidden)]
 pub use summary::Summary;
 pub(crate) use summary::{LIMIT_MAX, Subject};
-#[doc(hidden)]
 pub use txn::{Step, report as txn_report};
 pub(crate) use txn::{check_operations, check_txn_bytes, check_values, value_of};
 pub(crate) use write::check_value;
-#[doc(hidden)]
 pub use write::{Definitions, Mutation};
 pub use write::{Pending, Proposal, Write};
 
@@ -103,7 +92,6 @@ pub struct RequestContext {
 
 /// A request to the servers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Request {
     /// The datacenter whose servers must answer; empty for the local one.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -132,7 +120,6 @@ pub struct Request {
 
 /// What a [`Request`] asks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Operation {
     /// Reads the state store, possibly as a blocking query.
     Read(Read),
@@ -152,7 +139,6 @@ pub enum Operation {
 
 /// Which server can answer a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Placement {
     /// Any server.
     Server,
@@ -197,13 +183,11 @@ impl<'a> Format<'a> {
     }
 
     /// As a request asks for it, on a server of this datacenter.
-    #[doc(hidden)]
     pub fn of(request: &Request, datacenter: &'a str) -> Self {
         let translate = !is_local(&request.translate_for, datacenter);
         Self { datacenter, pretty: request.pretty, translate, now: 0 }
     }
 
-    #[doc(hidden)]
     pub fn json<T: Serialize>(self, value: &T) -> Body {
         Body::Json(crate::json::write(value, self.pretty).into())
     }
@@ -233,7 +217,6 @@ impl Request {
     }
 
     /// Whether it reads or writes ACL objects.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_about_acls(&self) -> bool {
         matches!(

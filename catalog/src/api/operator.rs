@@ -17,7 +17,6 @@ use crate::store::AutopilotRow;
 
 /// A request about the servers themselves.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Operator {
     /// The address of the leader.
     Leader,
@@ -43,22 +42,17 @@ pub enum Operator {
     /// The same in the form of later versions of Consul.
     State,
     /// Compares the states of the servers.
-    #[doc(hidden)]
     Verify,
     /// Who causes the load on the servers.
-    #[doc(hidden)]
     Load,
     /// Whether the next server may be stopped. It never leaves its agent.
-    #[doc(hidden)]
     Ready,
     /// Which clients `consul operator claim-clients` may capture. It never leaves its agent.
-    #[doc(hidden)]
     PreviewClaim,
 }
 
 /// What a server must do for an [`Operator`] request.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Action {
     /// To be submitted to the replica first.
     pub ask: Option<Ask>,

@@ -189,7 +189,6 @@ pub(super) fn explain(
 
 /// A request to run a prepared query.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Execution {
     /// The name or id of the query.
     pub name: String,

@@ -39,7 +39,6 @@ pub enum Consistency {
 }
 
 impl Consistency {
-    #[doc(hidden)]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -52,7 +51,6 @@ impl Consistency {
 /// A read of the state store.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Read {
-    #[doc(hidden)]
     pub query: Query,
     /// The query blocks until the index of its topic exceeds this one. 0: it does not block.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -64,19 +62,16 @@ pub struct Read {
     pub consistency: Consistency,
     /// A server whose last contact with the leader is older than this forwards a stale read to the leader.
     #[serde(default, skip_serializing_if = "is_default")]
-    #[doc(hidden)]
     pub max_stale: Option<Duration>,
     /// The client accepts a cached result.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) cached: bool,
     /// A blocking query names no wait, so the server's `default_query_time` holds.
     #[serde(default, skip_serializing_if = "is_default")]
-    #[doc(hidden)]
     pub has_default_wait: bool,
     /// The agent has sent this blocking query before, or has held it while it had no server. The servers may have been rebuilt
     /// or rolled back meanwhile, so its index may be of another history.
     #[serde(default, skip_serializing_if = "is_default")]
-    #[doc(hidden)]
     pub is_repeated: bool,
     /// The caller wants the CA's roots in PEM. The agent that it has called converts them, so servers of any kind will do.
     #[serde(skip)]
@@ -85,7 +80,6 @@ pub struct Read {
 
 /// What a read asks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum Query {
     /// One KV entry.
     Key(Bytes),
@@ -173,7 +167,6 @@ pub enum Query {
 
 impl Read {
     /// The blocking query with which a client follows the CA.
-    #[doc(hidden)]
     #[must_use]
     pub const fn ca_roots(index: u64) -> Self {
         Self {

@@ -10,7 +10,6 @@ pub(crate) const NO_PATH: &str = "No path to datacenter";
 
 /// A server's reply.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Reply {
     /// The body, or why there is none.
     pub result: Result<Body, Error>,
@@ -24,7 +23,6 @@ pub struct Reply {
 
 /// What a request has found or done.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Body {
     /// Success without content.
     Empty,
@@ -42,7 +40,6 @@ pub enum Body {
 
 /// Why a request was not carried out. The text is for the user.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Error {
     /// The request is malformed.
     #[error("{0}")]

@@ -15,7 +15,6 @@ use crate::store::{NodeRow, Store};
 /// Which rows a list holds, and in which order.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-#[doc(hidden)]
 pub struct Selection {
     /// Tags that an instance must have.
     #[serde(skip_serializing_if = "is_default")]
@@ -36,7 +35,6 @@ const FILTER_BYTES_MAX: usize = 64 << 10;
 /// A filter expression. It travels as text.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-#[doc(hidden)]
 pub struct FilterText {
     pub text: String,
     #[serde(skip)]

@@ -17,11 +17,9 @@ pub(crate) const TOKENS_MAX: usize = 256;
 
 /// What a subscriber has: the `source` of its last delta, and that state's modify index.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Cursor(pub u64, pub u64);
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct DeltaCall {
     pub subject: Subject,
     /// `None` asks for a snapshot.
@@ -45,7 +43,6 @@ pub struct DeltaCall {
 
 impl DeltaCall {
     /// What the subscriber has, of its subject or its extract.
-    #[doc(hidden)]
     pub fn cursor(&self) -> Option<Cursor> {
         self.extract.as_ref().map_or(self.since, |it| Some(it.known.as_ref()?.cursor))
     }
@@ -66,7 +63,6 @@ impl DeltaCall {
 }
 
 /// A server's reply to a subscriber.
-#[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DeltaReply {
     /// The tokens without the view's rules, by position; the caller's is 0. `None`: the server cannot tell without a lookup.

@@ -19,17 +19,15 @@ use crate::entry::{
 use crate::store::{Applied, ApplyError, Rollback, Store};
 
 /// The check definitions that a request writes, by folded node name and check id.
-#[doc(hidden)]
 pub type Definitions = BTreeMap<(String, String), CheckDefinition>;
 
 /// A change to propose through Raft.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Write(#[doc(hidden)] pub Box<Mutation>);
+pub struct Write(pub Box<Mutation>);
 
 /// What a write changes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum Mutation {
     Key {
         key: Bytes,
@@ -55,7 +53,6 @@ pub enum Mutation {
 }
 
 /// A write that is ready for the log.
-#[non_exhaustive]
 pub struct Proposal {
     /// The change.
     pub change: Change,

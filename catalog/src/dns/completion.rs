@@ -23,7 +23,6 @@ const CNAME_IN: [u8; 4] = [0, 5, 0, 1];
 
 /// A question whose answer a [`Completion`] needs.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Lookup {
     /// The question.
     pub query: Query,

@@ -12,7 +12,6 @@ mod roster;
 mod route;
 mod size;
 mod srv;
-#[doc(hidden)]
 pub mod subject;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -266,7 +265,6 @@ pub fn answer_as(
 }
 
 /// [`answer_as`]. With a memo, its cost does not grow with the size of a service.
-#[doc(hidden)]
 #[must_use]
 pub fn answer_shared(
     (store, caller, memo): (&Store, &Authorizer, Option<&Memo>),

@@ -101,7 +101,6 @@ pub struct AclCommand {
 
 impl AclCommand {
     /// Consul's name for the time of this change, if it has one.
-    #[doc(hidden)]
     #[must_use]
     pub fn metric(&self) -> Option<&'static str> {
         Some(match &self.change {

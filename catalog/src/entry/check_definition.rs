@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 /// It is stored as the HTTP API shows it: with Consul's field names, and without empty fields.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-#[non_exhaustive]
 pub struct CheckDefinition {
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) interval: String,

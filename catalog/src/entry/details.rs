@@ -14,7 +14,6 @@ use crate::acl::{Authorizer, Identity, Subject};
 /// Further fields of the rows that a change writes.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Details {
     /// The options of the prepared query.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -52,7 +51,6 @@ pub(crate) struct Timing {
 pub struct LocalDetails {
     /// Those of its service.
     #[serde(skip_serializing_if = "Listeners::is_empty")]
-    #[doc(hidden)]
     pub listeners: Listeners,
     /// By check id.
     pub(crate) timings: Vec<(String, Timing)>,
@@ -141,7 +139,6 @@ fn accessor_of(identity: &Identity) -> Option<Uuid> {
 
 /// An [`Entry`] with its details. Without details and a wall time, both have the same encoding.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Command {
     /// See [`Entry::at`].
     pub at: u64,

@@ -7,7 +7,6 @@ use super::{MESH_LEVEL, Mesh};
 /// The fields of a service that [`Service`](super::Service) lacks.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
-#[doc(hidden)]
 pub struct Listeners {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) socket_path: String,
@@ -28,7 +27,6 @@ pub(crate) struct NamedPort {
 }
 
 impl Listeners {
-    #[doc(hidden)]
     pub fn is_empty(&self) -> bool {
         self.socket_path.is_empty() && self.ports.is_empty() && self.mesh.is_none()
     }

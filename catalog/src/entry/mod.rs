@@ -27,7 +27,6 @@ use uuid::Uuid;
 pub use acl::AclCommand;
 pub(crate) use acl::{ACL_TAG, AclChange, Guard, LOGIN_LEVEL, LoginChange};
 pub(crate) use ca::CA_LEVEL;
-#[doc(hidden)]
 pub use ca::{Ca, CaChange};
 pub use catalog::{
     Address, CRITICAL, Check, Deregistration, Node, PASSING, Registration, RowVerb, Service,
@@ -39,7 +38,6 @@ pub use details::LocalDetails;
 pub(crate) use details::Timing;
 pub use details::{Command, Details};
 pub use key::{KeyChange, KeyTest};
-#[doc(hidden)]
 pub use listeners::Listeners;
 pub(crate) use listeners::NamedPort;
 pub(crate) use mesh::{MESH_LEVEL, Mesh};

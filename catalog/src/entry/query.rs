@@ -37,7 +37,6 @@ pub struct PreparedQuery {
 /// Further fields of a [`PreparedQuery`].
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct QueryOptions {
     /// The query is a `name_prefix_match` template: it matches every name that begins with its own.
     pub is_template: bool,

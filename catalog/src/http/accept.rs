@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 /// The target to parse. At `agent/health/service`, `text/plain` as the first accepted type stands for `?format=text`.
-#[doc(hidden)]
 pub fn negotiated<'a>(target: &str, header: impl Fn(&str) -> Option<&'a str>) -> Cow<'_, str> {
     let first = || header("accept")?.split([',', ';']).next();
     if target.starts_with("/v1/agent/health/service/")

@@ -8,7 +8,6 @@ use crate::api::Wait;
 
 /// A request to one agent. Strings are as the client sent them.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum AgentRequest {
     /// Reads a local service, and blocks while its content has this hash.
     Service {
@@ -124,7 +123,6 @@ pub enum AgentRequest {
         filter: String,
     },
     /// Tells the waiting clients to use the cluster of this server.
-    #[doc(hidden)]
     ClaimClients,
 }
 
@@ -145,6 +143,5 @@ pub struct Event {
 
 impl Event {
     /// The reserved name of the events of `consul operator claim-clients`.
-    #[doc(hidden)]
     pub const CLAIM: &str = "_claim_clients";
 }

@@ -50,13 +50,11 @@ pub use crate::api::shape::{CoordShape, CoordinateShape};
 use crate::api::{self, Mutation, Operation, Operator};
 pub use crate::api::{Consistency, QueryMeta, RequestContext, Wait};
 use crate::local::Local;
-#[doc(hidden)]
 pub use accept::negotiated;
 pub use agent::{filter_members, filtered, listed, service_with_hash};
 pub use agent_request::{AgentRequest, Event};
 pub(crate) use read::is_discovery;
 pub use response::{Response, reply_of};
-#[doc(hidden)]
 pub use rights::LargeBody;
 pub use rights::Need;
 pub use route::{metric_name, route_of, routes};
@@ -65,7 +63,6 @@ pub use tenancy::foreign_tenancy;
 pub use token::{TokenKind, tokens};
 
 /// No listener takes a longer request target.
-#[doc(hidden)]
 pub const TARGET_BYTES_MAX: usize = 64 << 10;
 
 /// A raw HTTP request.
@@ -83,7 +80,6 @@ pub struct Request<'a> {
 pub type LocalCall = Box<dyn FnOnce(&mut Local, Instant) -> Response + Send>;
 
 /// A parsed request.
-#[non_exhaustive]
 pub enum Parsed {
     /// It needs no state, or is invalid.
     Response(Response),

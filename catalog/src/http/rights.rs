@@ -7,7 +7,6 @@ use crate::acl::{Authorizer, Denied, Resource, Right};
 
 /// What an [`AgentRequest`] needs.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Need<'a> {
     /// Nothing here: it is public, or the servers judge it.
     Nothing,
@@ -20,7 +19,6 @@ pub enum Need<'a> {
     /// A right, if this agent or its servers have ACLs on.
     Cluster(Right<'a>),
     /// Two rights, if this agent has ACLs on.
-    #[doc(hidden)]
     Both(Right<'a>, Right<'a>),
 }
 
@@ -81,7 +79,6 @@ impl AgentRequest {
 }
 
 /// A request with a JSON body so large that its caller is judged before it is decoded.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct LargeBody {
     endpoint: Endpoint,

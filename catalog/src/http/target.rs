@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 
 /// Whether the listener percent-encodes this byte of a target. Go's server accepts these bytes, and hyper refuses or cuts a target
 /// at them.
-#[doc(hidden)]
 #[inline]
 #[must_use]
 pub const fn is_escaped(byte: u8) -> bool {

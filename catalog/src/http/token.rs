@@ -19,7 +19,6 @@ pub fn tokens<'a>(
 
 /// What an agent uses one of its tokens for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum TokenKind {
     /// Requests without a token.
     Default,

@@ -11,7 +11,6 @@ const ED25519_BYTES: usize = 32;
 
 /// A signature algorithm of RFC 7518 or RFC 8037.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "the names are those of the RFC")]
 pub enum Algorithm {
     Rs256,
     Rs384,
@@ -43,7 +42,6 @@ impl Algorithm {
 
 /// Where the keys of an auth method come from. `ca` is PEM; if it is empty, the system's CAs are trusted.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[expect(missing_docs, reason = "the fields are described above")]
 pub enum KeySource {
     /// Public keys or certificates in PEM.
     Pem(Vec<String>),
@@ -55,7 +53,6 @@ pub enum KeySource {
 
 /// The numbers of a public key, in big-endian order.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[expect(missing_docs, reason = "the names are those of RFC 8017")]
 pub enum Material {
     Rsa {
         modulus: Vec<u8>,
@@ -158,7 +155,6 @@ impl Key {
 
 /// A signature to verify. It is valid if one of the keys has made it.
 #[derive(Debug)]
-#[expect(missing_docs, reason = "the names say it")]
 pub struct Signed {
     pub algorithm: Algorithm,
     pub keys: Vec<Arc<Material>>,

@@ -36,7 +36,6 @@ pub struct Edit(Operation, Authorizer);
 
 /// Why a change cannot be made.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum EditError {
     /// A check names a service that is not registered.
     #[error("ServiceID \"{0}\" does not exist")]

@@ -60,7 +60,6 @@ struct LocalService {
 
 /// Counters that tell a driver what a call has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub struct Revision {
     /// Increases when a service changes.
     pub services: u64,

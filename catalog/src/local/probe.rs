@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use super::{CheckKind, CheckOptions, CheckSpec, Protocol};
 
 /// One run of a check.
-#[doc(hidden)]
 #[derive(Debug)]
 pub enum Probe<'a> {
     /// Runs a program with arguments.
@@ -52,7 +51,6 @@ impl Probe<'_> {
 
 impl CheckSpec {
     /// `None` for TTL and alias checks, which never run.
-    #[doc(hidden)]
     #[must_use]
     pub fn probe(&self) -> Option<Probe<'_>> {
         Some(match (&self.definition.way, self.options.protocol) {

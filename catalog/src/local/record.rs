@@ -57,7 +57,6 @@ struct TtlState {
 
 /// Why a record cannot be decoded.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum RecordError {
     /// The JSON does not parse.
     #[error("{0}")]

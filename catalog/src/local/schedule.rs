@@ -30,7 +30,6 @@ pub struct Job {
 
 /// Something that operators should find in the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Notice {
     /// A check has a new status, or its first result confirms that it is critical.
     Status {
@@ -49,7 +48,6 @@ pub enum Notice {
         check: String,
     },
     /// A check has replaced another one, because both have the same id.
-    #[doc(hidden)]
     Displaced {
         check: String,
         /// The ids of the services that have lost and taken it; empty for the node.

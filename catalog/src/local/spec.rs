@@ -14,7 +14,6 @@ use crate::proxy::Normalizer;
 
 /// What a [`CheckKind::Tcp`] check speaks once it is connected.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Protocol {
     /// No protocol: the check only connects.
     #[default]
@@ -28,7 +27,6 @@ pub enum Protocol {
 /// Options of HTTP, TCP and gRPC checks.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct CheckOptions {
     /// What is spoken on a TCP connection.
     pub protocol: Protocol,
@@ -208,7 +206,6 @@ impl CheckSpec {
 /// Further fields of a service. The catalog stores all but the token.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ServiceOptions {
     /// `Kind`; empty for an ordinary service.
     pub kind: String,
@@ -236,7 +233,6 @@ impl ServiceOptions {
 
 /// The complete definition of a service and its checks.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct ServiceSpec {
     /// The service.
     pub service: Service,

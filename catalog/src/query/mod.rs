@@ -27,7 +27,6 @@ pub(crate) struct Resolved<'a> {
 
 /// A prepared query on its way to another datacenter, which does not store it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Failover {
     pub query: PreparedQuery,
     pub options: QueryOptions,

@@ -10,7 +10,6 @@ use crate::store::Store;
 
 /// Where a request comes from.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub struct Source<'a> {
     /// The node name of the agent that was asked, for `_agent`; empty if unknown.
     pub agent: &'a str,

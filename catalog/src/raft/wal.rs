@@ -23,7 +23,6 @@ const MARKER: u8 = 0xf2;
 
 /// A position in the WAL.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
-#[non_exhaustive]
 pub struct Position {
     /// The number in the name of the segment.
     pub segment: u64,
@@ -141,7 +140,6 @@ impl Watermark {
 
 /// Why the WAL cannot be used.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
-#[non_exhaustive]
 pub enum Corruption {
     /// Records of this segment are damaged.
     #[error("is {1}")]
@@ -173,7 +171,6 @@ pub struct Recovery {
 }
 
 /// What a WAL holds.
-#[non_exhaustive]
 pub struct Recovered {
     /// The recovered state and log.
     pub past: RecoveredState,

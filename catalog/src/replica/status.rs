@@ -12,7 +12,6 @@ use crate::raft::LogId;
 
 /// The Raft role of a server.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub enum Role {
     /// It follows a leader, or waits for one.
     #[default]
@@ -25,7 +24,6 @@ pub enum Role {
 
 /// When messages of a peer arrived.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Contact {
     /// Its last message.
     pub last: Instant,
@@ -35,7 +33,6 @@ pub struct Contact {
 
 /// Another server, as the leader sees it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Follower {
     /// The last entry that it has acknowledged. The term is 0 if the leader has compacted that entry.
     pub matched: LogId,
@@ -47,7 +44,6 @@ pub struct Follower {
 
 /// The Raft state of one server.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub struct RaftStatus {
     /// Its role.
     pub role: Role,

@@ -10,7 +10,6 @@ use crate::acl::Secret;
 
 /// Who makes a request.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Credential {
     /// The holder of this token; the anonymous one if it is empty.
     Token(Secret),
@@ -70,7 +69,6 @@ impl ResolveCall {
     }
 
     /// For a request that goes to another datacenter; to the own one if the name is empty.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_datacenter(datacenter: &str) -> Self {
         Self { datacenter: datacenter.to_owned(), ..Self::default() }

@@ -11,7 +11,6 @@ const BIN32: u8 = 0xc6;
 
 impl RpcResponse {
     /// Its body, if that grows with the state.
-    #[doc(hidden)]
     pub fn body_mut(&mut self) -> Option<&mut Bytes> {
         match self {
             Self::Api(api::Reply {
@@ -26,21 +25,18 @@ impl RpcResponse {
     }
 
     /// Whether it is the next step of a subscription.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_delta(&self) -> bool {
         matches!(self, Self::Delta(_))
     }
 
     /// Whether it waits in the backlog of its link. The rows that anti-entropy fetches do not: health updates wait for them.
-    #[doc(hidden)]
     pub fn is_large(&mut self) -> bool {
         !matches!(self, Self::Nodes(_))
             && self.body_mut().is_some_and(|it| it.len() > api::QUICK_BYTES)
     }
 
     /// The error that takes its place.
-    #[doc(hidden)]
     #[must_use]
     pub fn refused(self, error: api::Error) -> Self {
         Self::error(error, matches!(self, Self::Http { .. }))
@@ -51,7 +47,6 @@ impl RpcResponse {
     }
 
     /// The frame of [`Message::Reply`]: what precedes the body, the body, and what follows it.
-    #[doc(hidden)]
     #[must_use]
     pub fn into_frame(mut self, number: u64) -> [Bytes; 3] {
         let body = self.body_mut().map(std::mem::take).unwrap_or_default();

@@ -18,7 +18,6 @@ use crate::store::restore::Step;
 
 /// A request to the servers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RpcRequest {
     /// A request of the HTTP API; answered by [`RpcResponse::Api`]. Sent only to servers of protocol level 2.
     Api(api::Request),
@@ -138,7 +137,6 @@ impl RpcRequest {
 
 /// A raw HTTP request, with the context of the agent that received it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Tunnelled {
     /// The HTTP method.
     pub method: String,
@@ -174,7 +172,6 @@ impl Tunnelled {
 
 /// `dns_config.allow_stale` and `max_stale`: whose catalog may answer.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Staleness {
     /// Any server may answer.
     #[default]
@@ -187,7 +184,6 @@ pub enum Staleness {
 
 /// A DNS query that an agent passes to a server.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct DnsQuestion {
     /// The DNS message.
     pub question: Bytes,
@@ -239,7 +235,6 @@ impl DnsQuestion {
     }
 
     /// The address by which a prepared query sorts: the EDNS client subnet, or else the client's.
-    #[doc(hidden)]
     #[must_use]
     pub fn client_ip(&self) -> Option<IpAddr> {
         dns::subject::subnet(&hickory_proto::op::Message::from_vec(&self.question).ok()?)
@@ -249,7 +244,6 @@ impl DnsQuestion {
 
 /// A call that the driver of a server carries out in its gossip pools. Agents only route it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct GossipCall {
     /// The datacenter of that server; empty for the caller's.
     pub datacenter: String,
@@ -269,7 +263,6 @@ impl GossipCall {
 
 /// Backups and restores travel in chunks, one call per chunk.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum BackupCall {
     /// Begins a backup; answered by [`RpcResponse::Download`].
     Open {
@@ -284,7 +277,6 @@ pub enum BackupCall {
 
 /// A server's response to an [`RpcRequest`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RpcResponse {
     /// The reply to a typed request.
     Api(api::Reply),
@@ -326,7 +318,6 @@ pub enum RpcResponse {
     /// The caller with its rules; `None` if the server has ACLs off.
     Identity(Option<Box<Identity>>),
     /// The next step of a subscription.
-    #[doc(hidden)]
     Delta(Box<api::DeltaReply>),
 }
 

@@ -17,7 +17,6 @@ pub(crate) const ACL_LEVEL: u32 = 4;
 
 /// The sender's identity.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Hello {
     /// The server id; 0 for a client agent, and for a server that calls another datacenter.
     pub id: ServerId,
@@ -92,14 +91,12 @@ pub struct Hello {
 
 impl Hello {
     /// Whether the sender's cluster has no data, and refuses requests until a backup of Consul is restored.
-    #[doc(hidden)]
     #[must_use]
     pub const fn awaits_restore(&self) -> bool {
         self.awaits_restore
     }
 
     /// Whether the sender names this server of Consul as one whose data a new cluster must wait for.
-    #[doc(hidden)]
     #[must_use]
     pub fn awaits_data_of(&self, name: &str) -> bool {
         let is_released = self.consul_servers.get(name);

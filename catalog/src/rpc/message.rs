@@ -28,7 +28,6 @@ const VALUE_BYTES: usize = 128;
 
 /// A frame.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "a box around the greeting would save little")]
 pub enum Message {
     /// A Raft message, a snapshot chunk or its acknowledgement.
@@ -53,13 +52,10 @@ pub enum Message {
     /// To an agent that caches tokens: some have changed.
     Invalidate(Invalidation),
     /// To the driver of a server: whether to hold back large replies, because the caller has no memory for them.
-    #[doc(hidden)]
     Pause(bool),
     /// Qualifies the pong that follows it.
-    #[doc(hidden)]
     Progress(Box<Progress>),
     /// From a server without a leader: why its handshake with another server fails.
-    #[doc(hidden)]
     Obstacle(String),
 }
 

@@ -16,7 +16,5 @@ pub use call::{
 pub(crate) use hello::ACL_LEVEL;
 pub use hello::{Hello, LEVEL};
 pub use message::Message;
-#[doc(hidden)]
 pub use message::Progress;
-#[doc(hidden)]
 pub use screen::{LargeCall, Screen, Screened};

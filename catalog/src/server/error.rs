@@ -13,7 +13,6 @@ pub(crate) const FULL: &str = "the state is at its memory limit";
 
 /// Why a server cannot take part in Raft.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
@@ -25,7 +24,6 @@ pub enum StartError {
 
 /// Why a server did not carry out a request.
 #[derive(Clone, Debug, Error)]
-#[non_exhaustive]
 pub enum Failed {
     /// This server is not the leader, or lags behind. The request had no effect and may be retried.
     #[error("No cluster leader")]
@@ -54,11 +52,9 @@ pub enum Failed {
     )]
     NotTransferred,
     /// The entry was committed, but its caller had lost the right to it. The request had no effect.
-    #[doc(hidden)]
     #[error(transparent)]
     Denied(Denied),
     /// The state would outgrow the leader's memory. The request had no effect.
-    #[doc(hidden)]
     #[error(
         "{FULL}: it would take {} MiB, and the leader allows {} MiB of its {} MiB: \
          delete keys or services, or restart the servers with more memory (see limits.memory_mb)",

@@ -7,7 +7,6 @@ use crate::invariant::{Checked, ensure};
 
 impl Server {
     /// Evaluates the assertions of the server, its replica, Raft and the WAL.
-    #[doc(hidden)]
     pub fn check_invariants(&self, now: Instant) -> Checked {
         let Some(replica) = self.replica() else {
             return ensure(!self.view.status.leads, "a server without a cluster does not lead");

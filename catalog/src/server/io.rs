@@ -22,7 +22,6 @@ use crate::store::{Snapshot, Store, Watched};
 
 /// The settings of a server.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Settings {
     /// This server's node id and name.
     pub peer: Peer,
@@ -37,17 +36,13 @@ pub struct Settings {
     /// The autopilot configuration until one is set through the API.
     pub autopilot: Option<AutopilotConfig>,
     /// The join list has yet to be tried. The server bootstraps no cluster before [`Input::SeedsTried`].
-    #[doc(hidden)]
     pub has_seeds: bool,
     /// The nanoseconds between two sweeps of the journal of deltas, for simulations that are too short for the usual interval.
-    #[doc(hidden)]
     pub sweep_interval: Option<u64>,
     /// The limits of `server/history/`; `None` if compaction deletes its files.
-    #[doc(hidden)]
     pub history: Option<Retention>,
     /// The time since 1970 at [`Instant::ZERO`], until [`Server::set_wall_clock`](super::Server::set_wall_clock) corrects it.
     /// With `None`, entries get no wall time.
-    #[doc(hidden)]
     pub epoch: Option<Duration>,
     /// The advertised address of the server port.
     pub(crate) address: String,
@@ -79,7 +74,6 @@ impl Settings {
 
 /// A server as gossip knows it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Member {
     /// The node name.
     pub name: String,
@@ -97,7 +91,6 @@ impl Member {
 
 /// A request that only the leader can serve.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "nearly all are proposals")]
 pub enum Request {
     /// A request to the replica.
@@ -111,7 +104,6 @@ pub enum Request {
     /// Commits and applies a change of ACL objects.
     Acl(AclCommand),
     /// Compares the states of the servers.
-    #[doc(hidden)]
     Verify,
 }
 
@@ -136,7 +128,6 @@ impl Request {
 
 /// An event for a server.
 #[derive(Debug)]
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "it lives as long as one request")]
 pub enum Input {
     /// A request, with an id that no other pending request has. It gets at most one [`Output::Answer`].
@@ -152,16 +143,13 @@ pub enum Input {
     /// The result of an [`Output::Disk`].
     Disk(Done),
     /// The join list was tried, and [`Self::Members`] has named every server that it leads to.
-    #[doc(hidden)]
     SeedsTried,
     /// The agent is about to leave: a leader hands over.
-    #[doc(hidden)]
     Leave,
 }
 
 /// An effect for the driver to carry out, in order.
 #[derive(Debug)]
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "a box around the greeting would save little")]
 pub enum Output {
     /// Sends a Raft frame. It may be lost.
@@ -183,7 +171,6 @@ pub enum Output {
 
 /// What a server shows to its readers. It is immutable, so they never wait for Raft.
 #[derive(Clone, Default, Debug)]
-#[non_exhaustive]
 pub struct View {
     /// The state store. It is a new `Arc` only when entries were applied.
     pub store: Arc<Store>,
@@ -196,10 +183,8 @@ pub struct View {
     /// The last entry in the newest snapshot on disk.
     pub last_snapshot: LogId,
     /// The size of the state at which this server, as the leader, refuses new data.
-    #[doc(hidden)]
     pub state_limit: u64,
     /// How many seconds back the retained history reaches.
-    #[doc(hidden)]
     pub history_seconds: u64,
     /// The result of the last state check.
     pub(crate) verdict: Arc<Verdict>,
@@ -207,7 +192,6 @@ pub struct View {
 
 impl View {
     /// The servers that the last state check has found to differ from the others.
-    #[doc(hidden)]
     pub fn diverged(&self) -> impl Iterator<Item = ServerId> {
         self.verdict.diverged.iter().copied()
     }
@@ -215,7 +199,6 @@ impl View {
 
 /// The leader and the Raft membership, as one server knows them.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub struct Status {
     /// This server's id; 0 until it belongs to a cluster.
     pub id: ServerId,

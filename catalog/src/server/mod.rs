@@ -229,7 +229,6 @@ impl Server {
     }
 
     /// Tells the time since 1970, which a leader writes into its entries for `consul kv history`.
-    #[doc(hidden)]
     pub fn set_wall_clock(&mut self, wall: Duration, now: Instant) {
         self.settings.epoch = Some(wall.saturating_sub(Duration::from_nanos(now.as_nanos())));
         if let Stage::Running(replica) = &mut self.stage {
@@ -238,7 +237,6 @@ impl Server {
     }
 
     /// Takes the outputs produced since the last call.
-    #[doc(hidden)]
     pub fn take_effects(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
     }

@@ -126,7 +126,6 @@ pub fn last_entry(files: &dyn Files) -> Result<LogId, StorageError> {
 }
 
 /// The ID of the cluster that a data directory belongs to, unless its identity is missing or damaged.
-#[doc(hidden)]
 #[must_use]
 pub fn stored_cluster(files: &dyn Files) -> Option<u64> {
     read_identity(files).ok()??.cluster

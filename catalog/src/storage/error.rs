@@ -6,7 +6,6 @@ use thiserror::Error;
 
 /// Why the files of a server cannot be used.
 #[derive(Clone, Debug, Error)]
-#[non_exhaustive]
 pub enum StorageError {
     /// A file operation failed.
     #[error("cannot {verb} {}: {reason}", path.display())]
@@ -32,7 +31,6 @@ pub enum StorageError {
     #[error("{} asks to go on with the data of this server, which has none: remove the file, and make it on one that has", .0.display())]
     NothingToRecover(PathBuf),
     /// The file `recover` in this data directory is too old to be trusted.
-    #[doc(hidden)]
     #[error(
         "a recovery was requested over an hour ago, and the lost servers may be back. If they are not, run `consul operator raft recover {0}` again; else run `consul operator raft recover -cancel {0}`"
     )]

@@ -24,13 +24,11 @@ pub trait Files: Send + Sync {
     }
 
     /// A number that stays when a directory is renamed or mounted elsewhere, and changes when it is copied; 0 if unknown.
-    #[doc(hidden)]
     fn directory_id(&self, _dir: &str) -> u64 {
         0
     }
 
     /// How long ago a file was last written, if that is known.
-    #[doc(hidden)]
     fn age(&self, _name: &str) -> Option<Duration> {
         None
     }

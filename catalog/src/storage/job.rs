@@ -132,7 +132,6 @@ impl Job {
     }
 
     /// Whether it writes a snapshot of this server's own state.
-    #[doc(hidden)]
     #[must_use]
     pub fn takes_snapshot(&self) -> bool {
         matches!(*self.work, Work::Snapshot(..))

@@ -7,7 +7,6 @@
 mod data_dir;
 mod error;
 mod files;
-#[doc(hidden)]
 pub mod history;
 mod job;
 mod memory;
@@ -30,8 +29,6 @@ pub use wal::Compaction;
 pub(crate) use writer::{Finished, Writer};
 
 /// An operator creates this file in the data directory to declare that it runs nowhere else.
-#[doc(hidden)]
 pub const MOVED: &str = "server/moved";
 /// With this content, [`MOVED`] counts only for a server that runs already.
-#[doc(hidden)]
 pub const MOVED_NOW: &[u8] = b"for the running server\n";

@@ -19,7 +19,6 @@ pub(super) const WATERMARK: &str = "server/synced";
 
 /// When a server takes snapshots and drops log entries. The default is what `consul` uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Compaction {
     /// A snapshot is taken after this many WAL writes, if they amount to a sixteenth of the last snapshot.
     pub snapshot_writes: u64,

@@ -16,7 +16,6 @@ pub(super) struct CaRow {
 
 impl Store {
     /// The CA, with its key.
-    #[doc(hidden)]
     #[must_use]
     pub fn ca(&self) -> Option<&Ca> {
         self.ca.as_ref()?.ca.as_ref()

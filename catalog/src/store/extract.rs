@@ -13,12 +13,10 @@ use crate::entry::{Coordinate, EncodingError};
 
 /// The name by which reads of an extract are sorted. An extract holds only the order of its nodes, because the caller may have no
 /// right to read the node that it has named.
-#[doc(hidden)]
 pub const ORIGIN: &str = "\0origin";
 
 /// Rows from which an extract is made. Names of services and nodes are folded.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum RowSet {
     /// The instances of a service, with their nodes and checks.
     Service(String),
@@ -102,7 +100,6 @@ impl Picked {
 
 impl Snapshot {
     /// Puts a node at this distance from [`ORIGIN`], counted from 1.
-    #[doc(hidden)]
     pub fn rank(&mut self, node: &str, rank: u32) {
         let at = |node: &str, rank: u32| CoordinateRow {
             node: node.to_owned(),

@@ -39,7 +39,6 @@ impl Store {
     }
 
     /// Adds or removes a key outside the log, as a bug or bad memory would.
-    #[doc(hidden)]
     pub fn set_stray_key(&mut self, is_present: bool) {
         let (value, session) = (Bytes::new(), None);
         let row = Row { value, flags: 0, session, lock_index: 0, create_index: 1, modify_index: 1 };
@@ -51,7 +50,6 @@ impl Store {
     }
 
     /// Whether it has the key of [`Self::set_stray_key`].
-    #[doc(hidden)]
     #[must_use]
     pub fn has_stray_key(&self) -> bool {
         self.keys.get(&STRAY_KEY).is_some()

@@ -52,10 +52,8 @@ pub(crate) use autopilot::AutopilotRow;
 pub use checks::{CheckRow, Checks};
 pub use chunks::Chunks;
 pub use coordinates::{CoordinateRow, Coordinates};
-#[doc(hidden)]
 pub use delta::Subject;
 pub use error::ApplyError;
-#[doc(hidden)]
 pub use extract::{ORIGIN, RowSet};
 pub(crate) use growth::{Growth, Priority};
 use kv::Lock;
@@ -177,7 +175,6 @@ impl Store {
     }
 
     /// The modify index of the last change of an ACL object.
-    #[doc(hidden)]
     #[must_use]
     pub fn acl_version(&self) -> u64 {
         self.acls().index
@@ -190,7 +187,6 @@ impl Store {
     }
 
     /// Takes the topics changed since the last call, to wake blocking queries.
-    #[doc(hidden)]
     pub fn take_changed(&mut self) -> Vec<Watched> {
         std::mem::take(&mut self.changed)
     }

@@ -18,7 +18,6 @@ use super::{ApplyError, Snapshot, Store};
 use crate::entry;
 use crate::mutant::{Mutant, Planted};
 pub use backup::{Backup, read_backup};
-#[doc(hidden)]
 pub use origin::{ListedServers, Origin};
 
 /// The first byte of a log entry that holds a [`Step`].
@@ -31,7 +30,6 @@ const GRACE: u64 = 60 * SECOND;
 
 /// One step of a restore, with the id of that restore.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Step {
     /// Starts the restore, and drops any other that is staged.
     Begin(Uuid),

@@ -43,27 +43,19 @@ pub struct Snapshot {
     pub(super) keys: KeyTree<Row>,
     #[serde(rename = "resting")]
     pub(super) lock_delays: Vec<(Bytes, u64)>,
-    #[doc(hidden)]
     pub sessions: Vec<SessionRow>,
-    #[doc(hidden)]
     pub nodes: Vec<NodeRow>,
-    #[doc(hidden)]
     pub services: Vec<ServiceRow>,
-    #[doc(hidden)]
     pub checks: Vec<CheckRow>,
-    #[doc(hidden)]
     pub coordinates: Vec<CoordinateRow>,
-    #[doc(hidden)]
     pub queries: Vec<QueryRow>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub check_definitions: Vec<((String, String), CheckDefinition)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) query_options: Vec<(Uuid, QueryOptions)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) acls: Vec<AclItem>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub listeners: Vec<((String, String), Listeners)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) check_timings: Vec<((String, String), Timing)>,
@@ -96,7 +88,6 @@ impl Snapshot {
     }
 
     /// Adds a KV entry.
-    #[doc(hidden)]
     pub fn add_key(&mut self, entry: (Bytes, Row)) {
         self.keys.extend([entry]);
     }

@@ -37,7 +37,6 @@ pub enum Topic {
 }
 
 /// What a blocking query waits for, and what an entry changes.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Watched {
     Rows(Topic),
@@ -65,7 +64,6 @@ impl Store {
     }
 
     /// The modify index of a topic. It is at least 1, because a query with index 0 does not block.
-    #[doc(hidden)]
     #[must_use]
     pub fn topic_index(&self, topic: &Topic) -> u64 {
         let index = match topic {

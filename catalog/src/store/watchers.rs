@@ -32,7 +32,6 @@ impl<T> Watchers<T> {
     }
 
     /// Adds a watcher. Returns its id.
-    #[doc(hidden)]
     pub fn watch(&mut self, topic: &Watched, watcher: T) -> u64 {
         let group = match topic {
             Rows(Topic::Tree(prefix)) => self.prefixes.entry(prefix.clone()).or_default(),
@@ -52,7 +51,6 @@ impl<T> Watchers<T> {
     }
 
     /// Removes and returns the watchers of the topics that have changed.
-    #[doc(hidden)]
     pub fn notify(&mut self, changes: &[Watched]) -> Vec<T> {
         let mut groups = Vec::new();
         for topic in changes {

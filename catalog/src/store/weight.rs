@@ -172,7 +172,6 @@ impl<K: Ord + Clone, V: Clone + Weigh> Table<K, V> {
 
 impl Store {
     /// The estimated memory of all rows, including those of a restore in progress.
-    #[doc(hidden)]
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let acls = self.acls();

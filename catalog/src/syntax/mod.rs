@@ -1,6 +1,4 @@
 //! HCL and JSON as a tree that remembers the position of each value, so that errors can name line and column.
-#![doc(hidden)]
-#![allow(missing_docs, reason = "it is public only for `uwasa-config`")]
 
 mod literal;
 mod parser;

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// `acl.default_policy`: what holds where no rule applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum DefaultPolicy {
     /// Everything but `acl` is allowed.
     #[default]
@@ -16,7 +15,6 @@ pub enum DefaultPolicy {
 
 /// `acl.down_policy`: what holds when a token cannot be looked up.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub enum DownPolicy {
     /// A cached token keeps its rights; any other is refused.
     #[default]
@@ -31,7 +29,6 @@ pub enum DownPolicy {
 
 impl DownPolicy {
     /// As in a configuration file.
-    #[doc(hidden)]
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// When autopilot promotes and removes servers, and when it calls them healthy.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct AutopilotConfig {
     /// Failed voters are removed once others have replaced them.
     pub cleanup_dead_servers: bool,

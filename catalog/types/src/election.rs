@@ -11,7 +11,6 @@ pub struct LogId {
 
 impl LogId {
     /// Whether a log that ends here is more up to date than one that ends at `other` (Raft paper, section 5.4.1).
-    #[doc(hidden)]
     #[must_use]
     pub fn is_after(self, other: Self) -> bool {
         (self.term, self.index) > (other.term, other.index)
@@ -20,7 +19,6 @@ impl LogId {
 
 /// A vote request or response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Vote {
     /// The term of the election. A rejection carries the voter's own term.
     pub term: u64,
@@ -31,7 +29,7 @@ pub struct Vote {
 }
 
 impl Vote {
-    #[doc(hidden)]
+    /// A vote with these fields.
     #[must_use]
     pub const fn new(term: u64, trial: bool, says: Ballot) -> Self {
         Self { term, trial, says }

@@ -17,9 +17,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const WARNING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// An agent's contact with the servers, or on the WAN with the other datacenters.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Contact {
+    /// It lacks neither a leader nor a link.
     Full,
     /// It lacks a leader or a link, but gossip shows servers of its cluster.
     Partial,
@@ -28,20 +28,19 @@ pub enum Contact {
 }
 
 /// What an agent knows when a [`Step`] has ended.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct JoinStatus {
     /// Since the first step.
     pub elapsed: Duration,
     /// It sees no other member of the pool.
     pub is_alone: bool,
+    /// Its contact with the servers.
     pub contact: Contact,
     /// The step was an attempt that reached a seed.
     pub is_answered: bool,
 }
 
 /// The decisions of a `consul` agent about the seeds of one pool. The agent and the simulator both drive it.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct PoolJoins {
     schedule: JoinSchedule,
@@ -140,7 +139,6 @@ impl JoinSchedule {
     }
 
     /// Whether to log an attempt that has failed `elapsed` after the start.
-    #[doc(hidden)]
     pub fn should_warn(&mut self, elapsed: Duration) -> bool {
         let is_due = elapsed >= self.next_warning;
         if is_due {

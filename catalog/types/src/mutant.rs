@@ -2,7 +2,6 @@
 
 /// A bug that can be planted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Mutant {
     /// A write is acknowledged when only the leader has it.
     CommitsWithoutQuorum,
@@ -65,31 +64,22 @@ pub enum Mutant {
     /// A subscriber applies the previous delta again after each new one.
     RepeatsDelta,
     /// A delta waits for the memory that downloads hold, and pings alone keep a view's age low.
-    #[doc(hidden)]
     ViewBehindSlowDownloads,
     /// Moved servers keep their cluster id, and the newest link wins a server id.
-    #[doc(hidden)]
     OldServersBootAgain,
     /// The file `server/recover` takes effect at the next start, whatever has happened since.
-    #[doc(hidden)]
     RecoverStaysArmed,
     /// The first election after a restart of all servers skips no term, so a rolled-back cluster may elect its newest disk later.
-    #[doc(hidden)]
     LatecomerWins,
     /// A client forgets the clusters that it has left.
-    #[doc(hidden)]
     RetiredServersBootFirst,
     /// The leader takes every signature of a JWT for valid.
-    #[doc(hidden)]
     TakesForgedJwt,
     /// A logout is acknowledged, and its token stays.
-    #[doc(hidden)]
     LogoutKeepsToken,
     /// Compaction deletes some of the segments that it should move to the history.
-    #[doc(hidden)]
     HistorySkipsSegment,
     /// After a gap, the reader of the history goes on with the state that it has replayed, not with the snapshot.
-    #[doc(hidden)]
     HistoryCrossesGap,
 }
 
@@ -108,7 +98,6 @@ impl Mutant {
     ];
 
     /// Further ones within one datacenter.
-    #[doc(hidden)]
     pub const SERVERS: &[(Self, &'static str)] = &[
         (Self::RaftLateAppend, "raft_late_append"),
         (Self::ClonedServerDisk, "cloned_server_disk"),
@@ -142,7 +131,6 @@ impl Mutant {
     ];
 
     /// Those in logins.
-    #[doc(hidden)]
     pub const LOGINS: &[(Self, &'static str)] = &[
         (Self::TakesForgedJwt, "takes_forged_jwt"),
         (Self::LogoutKeepsToken, "logout_keeps_token"),

@@ -2,7 +2,6 @@
 
 /// Why a session has ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum SessionEnd {
     /// It was destroyed on request.
     Destroyed,
@@ -18,7 +17,6 @@ pub enum SessionEnd {
 
 impl SessionEnd {
     /// For the log, about a session with this TTL; `None`: its end was requested.
-    #[doc(hidden)]
     #[must_use]
     pub fn cause(&self, ttl: &dyn std::fmt::Display) -> Option<String> {
         Some(match self {

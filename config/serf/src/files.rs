@@ -38,9 +38,11 @@ impl Select {
 /// A file, or a path that leads to none.
 #[derive(Debug)]
 pub struct Source<E> {
+    /// Where it is, or would be.
     pub path: PathBuf,
     /// It was found in a directory, not named itself.
     pub is_found: bool,
+    /// Its content, or why that cannot be read.
     pub text: Result<String, Unread<E>>,
 }
 

@@ -2,13 +2,8 @@
 //!
 //! It is a crate of its own so that `serf` compiles no catalog. Nothing here is a stable API.
 
-#[doc(hidden)]
 pub mod files;
-#[doc(hidden)]
 pub mod go;
-#[doc(hidden)]
 pub mod join;
-#[doc(hidden)]
 pub mod nearest;
-#[doc(hidden)]
 pub mod serf;

@@ -29,7 +29,6 @@ const INITIAL: &[&str] =
 
 /// Why the ACL settings stop the start. No message has a token's value.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum AclError {
     #[error("{key} cannot be {value:?}: use {known}")]
     Policy { key: &'static str, value: String, known: &'static str },
@@ -115,8 +114,8 @@ impl AclConfig {
     pub fn read(raw: &RawConfig) -> Result<Self, AclError> {
         let by_old_key = first(raw, &[key!("acl_datacenter")]).map(|_| true);
         let is_enabled = raw.switches.get(key!("acl.enabled")).copied().or(by_old_key);
-        let mut settings = AclSettings::default();
-        settings.is_enabled = is_enabled == Some(true);
+        let mut settings =
+            AclSettings { is_enabled: is_enabled == Some(true), ..AclSettings::default() };
         (settings.default_policy, settings.down_policy) = policies(raw, is_enabled)?;
         if let Some((key, value)) =
             first(raw, &[key!("primary_datacenter"), key!("acl_datacenter")])

@@ -150,7 +150,6 @@ macro_rules! section {
 pub(super) use section;
 
 /// The name of a key, for the rules that read raw values. An undeclared name does not compile.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! consul_key {
     ($name:literal) => {{

@@ -43,7 +43,6 @@ pub fn parse(text: &str, is_hcl: bool) -> Result<File, ParseError> {
 /// - The syntax is invalid.
 /// - The block has a key that `read` rejects or does not take.
 /// - One of `inner_keys` stands beside the block, as after a misplaced brace.
-#[doc(hidden)]
 pub fn parse_block(
     text: &str,
     is_hcl: bool,

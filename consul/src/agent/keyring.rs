@@ -69,9 +69,7 @@ async fn run_in(agent: &RunningAgent, pool: &Pool, op: &KeyOp, token: &Secret) -
 }
 
 fn failed(error: String) -> PoolReport {
-    let mut report = PoolReport::default();
-    report.error = Some(error);
-    report
+    PoolReport { error: Some(error), ..PoolReport::default() }
 }
 
 /// Runs an operation in one pool of this agent.

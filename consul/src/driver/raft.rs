@@ -261,7 +261,7 @@ fn count_role(role: Role) {
     let name = match role {
         Role::Leader => "raft.state.leader",
         Role::Candidate => "raft.state.candidate",
-        Role::Follower | _ => "raft.state.follower",
+        Role::Follower => "raft.state.follower",
     };
     metrics::counter!(name).increment(1);
 }

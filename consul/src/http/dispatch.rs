@@ -41,7 +41,6 @@ pub(super) async fn answer(
         Parsed::Agent { request, pretty } => {
             Box::pin(endpoints::run(agent, request, token, pretty)).await
         }
-        _ => Response::empty(404).into(),
     }
 }
 

@@ -119,7 +119,7 @@ pub(super) async fn run(
         AgentRequest::Datacenters => datacenters(agent, pretty).await,
         AgentRequest::SetToken(kind, token) => acl::set_token(agent, kind, token).await.into(),
         AgentRequest::AclReport => value(pretty, &acl::report(agent)),
-        AgentRequest::Ui | AgentRequest::In(..) | _ => Response::empty(404).into(),
+        AgentRequest::Ui | AgentRequest::In(..) => Response::empty(404).into(),
     }
 }
 

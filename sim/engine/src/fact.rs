@@ -23,20 +23,17 @@ use uwasa_core::trace::Trace;
 
 use crate::net::hazards::Damage;
 use crate::net::{Fabric, Fate};
-#[doc(hidden)]
 pub use acl::AclFact;
 pub use cluster::{
     Call, CallKind, CallResult, DiskDamage, Health, HostState, LockLoss, LockStep, Lookup,
     Registered, SessionEnd, Version, Watch,
 };
-#[doc(hidden)]
 pub use local::LocalStep;
 pub use local::check_id;
 pub use local::maintenance_id;
 pub use server::{Answered, Claim, CommittedEntry, KvOperation, ServerFact, Sight, TokenUse};
 pub use truth::GroundTruth;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
-#[doc(hidden)]
 pub use view::{CacheUse, ViewFact};
 pub use wan::KeyAccess;
 pub use wan::Knowledge;

@@ -5,7 +5,7 @@
 #![allow(
     missing_docs,
     unnameable_types,
-    reason = "an internal crate: `uwasa-sim` offers what users need"
+    reason = "an internal crate, whose items are public only for the other crates of the workspace"
 )]
 
 pub mod check;

@@ -6,7 +6,7 @@
 #![allow(
     missing_docs,
     unnameable_types,
-    reason = "an internal crate: `uwasa-sim` offers what users need"
+    reason = "an internal crate, whose items are public only for the other crates of the workspace"
 )]
 
 mod arrivals;
@@ -29,7 +29,6 @@ mod objective;
 mod parse;
 mod peers;
 mod problem;
-#[doc(hidden)]
 pub mod recordings;
 mod sampling;
 mod script;

@@ -52,7 +52,6 @@ pub enum Scale {
 /// A figure that is measured for the clients of each zone.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Measure {
     /// The longest time from the start of a write until a write of the same client was acknowledged.
     WritesUnavailable,
@@ -125,7 +124,6 @@ impl Measure {
     ];
 
     /// The measures of lookups over DNS or over HTTP: dead, unreachable, withheld, failed.
-    #[doc(hidden)]
     pub const fn of_lookups(dns: bool) -> [Self; 4] {
         if dns {
             [Self::DnsDead, Self::DnsUnreachable, Self::DnsWithheld, Self::DnsFailed]
@@ -146,7 +144,6 @@ impl Measure {
         matches!(self, Self::LocksLost | Self::FewestInstances)
     }
 
-    #[doc(hidden)]
     pub const fn scale(self) -> Scale {
         if self.is_count() {
             Scale::Count
@@ -166,13 +163,11 @@ impl Measure {
         }
     }
 
-    #[doc(hidden)]
     pub const fn is_time(self) -> bool {
         matches!(self.scale(), Scale::Outage | Scale::Latency)
     }
 
     /// The latency of lookups over DNS or over HTTP.
-    #[doc(hidden)]
     pub const fn lookup_latency(dns: bool) -> Self {
         if dns { Self::DnsLatency } else { Self::HttpLatency }
     }
@@ -220,7 +215,6 @@ impl Measure {
 
 /// Bounds on a [`Measure`].
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Objective {
     /// Line in the scenario file.
     pub line: usize,
@@ -239,7 +233,6 @@ pub struct Objective {
     /// The upper bound, in the same unit.
     pub at_most: Option<Nanos>,
     /// Of a latency, in millionths.
-    #[doc(hidden)]
     pub quantile_ppm: u32,
 }
 
@@ -253,7 +246,6 @@ pub struct Probe<'a> {
 
 impl Servers {
     /// What the clients of the scenario measure.
-    #[doc(hidden)]
     pub fn probes(&self) -> Vec<Probe<'_>> {
         let mut probes = Vec::new();
         let shares = [Measure::ClientsAffected, Measure::RequestsFailed];

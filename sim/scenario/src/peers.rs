@@ -25,7 +25,6 @@ pub(super) fn with(host: NodeSpec, peers: u64) -> Vec<NodeSpec> {
 
 impl Scenario {
     /// The host that a peer joins; `None`: the node is no peer.
-    #[doc(hidden)]
     pub fn seed_of_peer(&self, node: NodeIndex) -> Option<NodeIndex> {
         let is_peer =
             |host: NodeIndex| self.nodes[host as usize].claim.is_some_and(|it| it.owner == host);
@@ -33,7 +32,6 @@ impl Scenario {
     }
 
     /// Whether some host is of another cluster.
-    #[doc(hidden)]
     pub fn has_strangers(&self) -> bool {
         (self.members_len()..)
             .take(self.nodes.len() - self.members().len())

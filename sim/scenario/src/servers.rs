@@ -56,7 +56,6 @@ pub(super) use views::ViewPlan;
 
 /// The servers of a scenario, and who asks them for what.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Servers {
     /// How many there are: the first members.
     pub count: u32,
@@ -91,48 +90,34 @@ pub struct Servers {
     /// Groups of clients that look up or watch, in the order of the file.
     pub lookups: Vec<Lookups>,
     /// The rates and sizes of `clients` and `lookups`.
-    #[doc(hidden)]
     pub loads: Loads,
     /// How many holders each lock admits, by its position in `keys`.
-    #[doc(hidden)]
     pub holders: BTreeMap<u32, u32>,
     /// The services that no configuration file defines.
-    #[doc(hidden)]
     pub unfiled: BTreeSet<String>,
     /// The alias checks, by the name of the service that has them.
-    #[doc(hidden)]
     pub aliases: BTreeMap<String, Alias>,
     /// The positions in `lookups` of the groups that ask with `?cached`.
-    #[doc(hidden)]
     pub cached: Vec<usize>,
-    #[doc(hidden)]
     pub views: ViewPlan,
-    #[doc(hidden)]
     pub guards: Guards,
     /// The time between two sweeps of the journal of deltas; `None`: as in `consul`.
-    #[doc(hidden)]
     pub sweep_every: Option<Nanos>,
     /// For how long, and up to how many bytes, servers retain what compaction drops.
-    #[doc(hidden)]
     pub history: Option<(Nanos, u64)>,
     /// The positions in `tokens` of the groups with `logins`.
-    #[doc(hidden)]
     pub logins: Vec<usize>,
     /// Bounds on what servers send, in the order of the file.
-    #[doc(hidden)]
     pub traffic_bounds: Vec<TrafficBound>,
     /// Groups of clients that use the whole API, in the order of the file.
-    #[doc(hidden)]
     pub api: Vec<ApiClients>,
     /// Faults of disks and services, including `hangs`, and operations, in order of time.
     pub actions: Vec<Action>,
     /// The faults of the scenario that wait for a trigger.
     pub(crate) aimed_faults: Vec<AimedFault>,
     /// The damage that does not fail a run.
-    #[doc(hidden)]
     pub allowed: Vec<Damage>,
     /// The `autopilot` block of all servers.
-    #[doc(hidden)]
     pub autopilot: Option<AutopilotConfig>,
     /// The names of backups.
     pub backups: Vec<String>,
@@ -152,7 +137,6 @@ pub struct Servers {
 
 /// The disks of some servers stall, so syncs wait.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Hang {
     /// The affected nodes.
     pub nodes: Vec<NodeIndex>,
@@ -164,7 +148,6 @@ pub struct Hang {
 
 /// Clients that do the same, each for itself.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Clients {
     /// The host of each.
     pub on: Vec<NodeIndex>,
@@ -220,7 +203,6 @@ pub enum ReadMode {
 
 /// After each loss of the leader writes go on so soon.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct WritesAgain {
     /// Line in the scenario file.
     pub line: usize,
@@ -273,14 +255,12 @@ impl Servers {
     }
 
     /// What each `reconfigure` changes.
-    #[doc(hidden)]
     pub fn overrides(&self) -> impl Iterator<Item = Overrides> {
         let of =
             |it: &Action| if let ActionKind::Reconfigure(it) = it.kind { Some(it) } else { None };
         self.actions.iter().filter_map(of)
     }
 
-    #[doc(hidden)]
     pub fn aimed_fault(&self, index: u32) -> Option<AimedFault> {
         self.aimed_faults.iter().find(|it| it.fault == index).copied()
     }

@@ -36,7 +36,6 @@ pub struct FlightSettings {
 
 /// Why the flight recorder cannot start.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum FlightError {
     /// The size is out of range.
     #[error("-flight-recorder-size={0} is out of range: give 1 to {max} MiB", max = RING_BYTES_MAX >> 20)]

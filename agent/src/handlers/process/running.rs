@@ -20,7 +20,6 @@ static DETACHED: LazyLock<Background> = LazyLock::new(Background::new);
 
 /// Why a child did not start, in Go's words.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum StartError {
     /// A variable cannot be passed.
     #[error("exec: environment variable contains NUL")]
@@ -62,7 +61,6 @@ impl Running {
     ///
     /// # Errors
     /// It does not start.
-    #[doc(hidden)]
     pub fn start_in(
         scope: Scope,
         mut command: Command,
@@ -88,7 +86,6 @@ impl Running {
     }
 
     /// The process, and by it its group.
-    #[doc(hidden)]
     pub fn child(&mut self) -> &mut Child {
         &mut self.child
     }

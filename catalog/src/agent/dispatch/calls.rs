@@ -55,7 +55,6 @@ impl Agent {
     ///
     /// # Errors
     /// [`ClaimError`].
-    #[doc(hidden)]
     pub fn new_claim(&mut self) -> Result<Claim, ClaimError> {
         let cluster = self.shared.claiming_cluster()?;
         Ok(Claim::new(self.shared.new_id(), Some(cluster)))
@@ -70,13 +69,11 @@ impl Agent {
     }
 
     /// Makes this server's state differ from that of the others, for a simulation.
-    #[doc(hidden)]
     pub fn diverge(&mut self) {
         self.shared.server.iter_mut().for_each(|server| server.diverge());
     }
 
     /// [`Self::with_local`] for a request. If it returns an id, the response is to wait for [`Output::Done`](crate::agent::Output::Done) with that id.
-    #[doc(hidden)]
     pub fn edit_local<T>(
         &mut self,
         now: Instant,
@@ -103,7 +100,6 @@ impl Agent {
     }
 
     /// [`Self::submit`] for a caller who may accept an answer that no server has confirmed.
-    #[doc(hidden)]
     pub fn submit_cached(
         &mut self,
         request: Arc<RpcRequest>,
@@ -118,7 +114,6 @@ impl Agent {
 
     /// The rows that answer an encoded question about this datacenter, filtered for the DNS token. `None`: the question must be
     /// submitted, which also opens the view, refreshes the token and deals with an outage.
-    #[doc(hidden)]
     pub fn dns_view(
         &mut self,
         question: &[u8],
@@ -131,7 +126,6 @@ impl Agent {
     }
 
     /// Replaces the rate limits.
-    #[doc(hidden)]
     pub fn set_rate_limits(&mut self, limits: RateLimits) {
         self.requests().set_rate_limits(limits);
     }

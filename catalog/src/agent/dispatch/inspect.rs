@@ -35,7 +35,6 @@ impl Agent {
     }
 
     /// The results that its responses share.
-    #[doc(hidden)]
     #[must_use]
     pub fn memo(&self) -> &Arc<Memo> {
         &self.requests.memo
@@ -71,41 +70,35 @@ impl Agent {
     }
 
     /// Whether this client has a use for the other live clients in the next list of members.
-    #[doc(hidden)]
     #[must_use]
     pub fn needs_all_members(&self) -> bool {
         self.connections.needs_all_members()
     }
 
     /// Each view that deltas of this datacenter keep current, and whether a reader waits on it or the agent follows it.
-    #[doc(hidden)]
     pub fn view_states(&self) -> impl Iterator<Item = (ViewState, bool)> {
         self.requests.views.states(&self.requests.confirmations)
     }
 
     /// Whether this is a client that waits although it finds a cluster, so that a claim would release it.
-    #[doc(hidden)]
     #[must_use]
     pub const fn waits_for_cluster(&self) -> bool {
         self.shared.discovery.chooser.is_waiting()
     }
 
     /// On a client: the id of the last cluster that has served or claimed it, unless that is Consul's.
-    #[doc(hidden)]
     #[must_use]
     pub fn own_cluster(&self) -> Option<ClusterId> {
         self.shared.discovery.chooser.memory.own?.id()
     }
 
     /// Whether this client calls Consul's servers.
-    #[doc(hidden)]
     #[must_use]
     pub fn uses_consul(&self) -> bool {
         self.shared.consul.are_used
     }
 
     /// The link on which this client would send a call now, and the address of its server.
-    #[doc(hidden)]
     #[must_use]
     pub fn current_server(&self) -> Option<(LinkId, SocketAddr)> {
         let link = self.shared.links.any(self.shared.now)?;
@@ -113,14 +106,12 @@ impl Agent {
     }
 
     /// Whether the failure of this dial is no reason to ask for another certificate.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_dispensable(&self, link: LinkId) -> bool {
         self.shared.discovery.chooser.is_dispensable(link)
     }
 
     /// The meter for the reads that a driver answers itself.
-    #[doc(hidden)]
     #[must_use]
     pub fn meter(&self) -> &Meter {
         &self.requests.load.meter
@@ -133,7 +124,6 @@ impl Agent {
     }
 
     /// The server of a link if it is one of Consul's, with the greeting that stands for its tags.
-    #[doc(hidden)]
     #[must_use]
     pub fn consul_server(&self, link: LinkId) -> Option<(ConsulServer, Hello)> {
         connections::consul_server(&self.shared, link)
@@ -147,14 +137,12 @@ impl Agent {
 
     /// Decides how this agent looks for its seeds. It has lost the cluster if gossip shows no other live server, and a server
     /// has none until it is a member of one.
-    #[doc(hidden)]
     #[must_use]
     pub fn contact(&self, now: Instant) -> Contact {
         connections::contact(&self.shared, now)
     }
 
     /// What judges the frames of a link before they are decoded; `None` if its peer is a server of this cluster, or was dialled.
-    #[doc(hidden)]
     #[must_use]
     pub fn screen(&self, link: LinkId) -> Option<Screen> {
         connections::screen(&self.shared, link)

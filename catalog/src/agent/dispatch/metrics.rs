@@ -8,7 +8,6 @@ use crate::agent::requests::Origin;
 
 impl Agent {
     /// Totals since the start, by the name of their metric. The names and their order never change.
-    #[doc(hidden)]
     #[must_use]
     pub fn counters(&self) -> Vec<(&'static str, u64)> {
         let (totals, own) = (self.requests.load.meter.lock().totals, &self.requests.load.counters);
@@ -41,7 +40,6 @@ impl Agent {
     }
 
     /// On a server: the totals of each endpoint that was used, as name, Prometheus labels and value.
-    #[doc(hidden)]
     #[must_use]
     pub fn endpoint_counters(&self) -> Vec<(&'static str, String, u64)> {
         let (totals, mut all) = (self.requests.load.meter.lock().totals, Vec::new());
@@ -61,7 +59,6 @@ impl Agent {
     }
 
     /// On a server: the live members of this datacenter, by the name of their metric.
-    #[doc(hidden)]
     #[must_use]
     pub fn member_gauges(&self) -> [(&'static str, u64); 2] {
         let mut gauges = [("members.clients", 0), ("members.servers", 0)];
@@ -72,7 +69,6 @@ impl Agent {
     }
 
     /// Current values, by the name of their metric.
-    #[doc(hidden)]
     #[must_use]
     pub fn gauges(&self) -> [(&'static str, u64); 4] {
         let blocking = self

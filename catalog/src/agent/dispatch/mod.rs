@@ -96,7 +96,6 @@ impl Agent {
     }
 
     /// Runs the server on the inputs that wait for it. If it `stays_busy`, further ones wait for the next call.
-    #[doc(hidden)]
     pub fn run_server_batch(&mut self, stays_busy: bool, now: Instant) {
         (self.shared.now, self.is_server_busy) = (now, false);
         self.settle();
@@ -104,7 +103,6 @@ impl Agent {
     }
 
     /// Passes an input to the server, such as a frame that was read from a link before that closed.
-    #[doc(hidden)]
     pub fn handle_at_server(&mut self, input: server::Input, now: Instant) {
         self.shared.now = now;
         self.shared.tell_server(input);

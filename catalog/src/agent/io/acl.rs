@@ -17,7 +17,6 @@ pub type AgentTokens = BTreeMap<TokenKind, Secret>;
 
 /// The `acl` block of the configuration.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct AclSettings {
     /// Without this, the agent only passes tokens on.
     pub is_enabled: bool,

@@ -6,21 +6,18 @@ use crate::rpc::{RpcRequest, RpcResponse};
 
 impl Response {
     /// Whether its body is in memory already, as when another agent has sent it.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_rendered(&self) -> bool {
         matches!(self.content, Content::Rendered(_))
     }
 
     /// Whether it is the next step of a subscription.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_delta(&self) -> bool {
         matches!(self.content, Content::Feed(_))
     }
 
     /// A copy, if it answers a read of the API. Only those may wait, or be refused.
-    #[doc(hidden)]
     #[must_use]
     pub fn clone_read(&self) -> Option<Self> {
         let content = match &self.content {
@@ -45,7 +42,6 @@ impl Response {
     }
 
     /// The error that would take its place, in the form that its caller expects.
-    #[doc(hidden)]
     pub fn refuser(&self) -> impl FnOnce(Error) -> RpcResponse + use<> {
         let is_raw = self.parsed.is_some();
         move |error| RpcResponse::error(error, is_raw)

@@ -19,7 +19,6 @@ const TRANSIENT: [&str; 3] =
 
 /// Why a call that was sent got no response. It may have had its effect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
-#[non_exhaustive]
 pub enum CallError {
     /// The link has ended.
     #[error("the connection to the server broke")]
@@ -37,7 +36,6 @@ pub enum CallError {
 
 /// Why a request to the servers has failed.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum ClusterError {
     /// No leader was found in time.
     #[error("{NO_LEADER}")]
@@ -92,14 +90,12 @@ pub enum ClusterError {
     )]
     AwaitsRestore,
     /// The cluster has no data, and has learned of the servers of Consul with these names from gossip or from a client.
-    #[doc(hidden)]
     #[error(
         "the servers have no data, and wait for that of Consul's servers ({0}): run consul snapshot restore with a backup of \
          Consul. To begin empty instead, stop Consul's servers, and run for each of them: consul force-leave -prune NAME"
     )]
     AwaitsDataOf(String),
     /// The caller has last worked with the servers of Consul with these names, and the cluster has restored no backup.
-    #[doc(hidden)]
     #[error(
         "this client comes from Consul's servers ({0}), whose data this cluster has not restored. If the cluster replaces them, \
          run consul snapshot restore with a backup of Consul, which overwrites its data. To use the cluster as it is, run: \
@@ -107,19 +103,15 @@ pub enum ClusterError {
     )]
     ComesFromConsul(String),
     /// An error of another server that says nothing about the request, as it was sent.
-    #[doc(hidden)]
     #[error("{0}")]
     Transient(String),
     /// The refusal of another server whose state is at its memory limit, as it was sent.
-    #[doc(hidden)]
     #[error("{0}")]
     Full(String),
     /// [`Self::NoLeader`], with its cause, such as the reason for which a server waits.
-    #[doc(hidden)]
     #[error("{NO_LEADER}: {0}")]
     ServerWaits(String),
     /// [`Self::NoLeader`], with the reason for which a connection to a server fails.
-    #[doc(hidden)]
     #[error("{NO_LEADER}: {0}")]
     Obstructed(String),
 }

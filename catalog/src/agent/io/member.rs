@@ -9,7 +9,6 @@ use crate::agent::pools;
 use crate::entry::{Peer, folded};
 
 /// What the gossip tags of one of Consul's servers say. Its port has no greeting.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ConsulServer {
     /// Major, minor and patch; 0 where the tag cannot be read.
@@ -74,7 +73,6 @@ impl Member {
     }
 
     /// The same server, which may be one of Consul's. Only clients use those.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_consul(self, consul: Option<ConsulServer>) -> Self {
         Self { consul, ..self }
@@ -131,7 +129,6 @@ impl WanMember {
 
 /// What a server knows of a datacenter.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Datacenter {
     /// Its name.
     pub name: String,

@@ -46,7 +46,6 @@ pub type RequestId = u64;
 
 /// The settings of an agent.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Settings {
     /// The node name, the datacenter and the limits of requests.
     pub context: RequestContext,
@@ -84,16 +83,12 @@ pub struct Settings {
     /// which clients would take for lost.
     pub awaits_restore: bool,
     /// The operator has moved Consul's Raft log out of this server's data directory, so it waits for no server of Consul.
-    #[doc(hidden)]
     pub begins_empty: bool,
     /// `use_streaming_backend`: a client answers reads of the API from subscriptions.
-    #[doc(hidden)]
     pub subscribes: bool,
     /// Saves memory where many agents run in one process.
-    #[doc(hidden)]
     pub shared_snapshot: Option<Arc<SharedSnapshot>>,
     /// `rpc.enable_streaming`.
-    #[doc(hidden)]
     pub serves_subscriptions: bool,
 }
 
@@ -128,7 +123,6 @@ impl Settings {
 }
 
 /// An event for an agent.
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "a box would cost an allocation per frame")]
 pub enum Input {
     /// The deadline has passed.
@@ -140,7 +134,6 @@ pub enum Input {
     /// Gossip has forgotten the member of this name.
     Reaped(String),
     /// An operator has run `force-leave -prune` on this agent with this name, which gossip need not list.
-    #[doc(hidden)]
     Pruned(String),
     /// The answer to [`Output::ReadCoordinate`].
     Coordinate(Coordinate),
@@ -174,30 +167,22 @@ pub enum Input {
     /// The answer to [`Output::ReadBootstrapReset`]; 0 if there is no such file.
     BootstrapReset(RequestId, u64),
     /// The hosts in the join list of a server that has no cluster.
-    #[doc(hidden)]
     Seeds(Vec<IpAddr>),
     /// Gossip has tried to join through each of them, and [`Self::Members`] has brought the result.
-    #[doc(hidden)]
     SeedsTried,
     /// The servers sign no certificate for this client until they have a leader.
-    #[doc(hidden)]
     SignerLacksLeader,
     /// Why a dial has failed. [`Self::Closed`] follows.
-    #[doc(hidden)]
     DialFailed(LinkId, DialFailure),
     /// Why this client gets no certificate from `auto_encrypt`; `None` once that no longer keeps it from the servers.
-    #[doc(hidden)]
     NoCertificate(Option<String>),
     /// The answer to [`Output::Login`].
-    #[doc(hidden)]
     Login(login::Report),
     /// Gossip has delivered the event of a [`Claim`](super::Claim) with this payload.
-    #[doc(hidden)]
     Claim(Vec<u8>),
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.
-#[non_exhaustive]
 pub enum Output {
     /// Connects to a server and greets it with [`Agent::hello_for`](super::Agent::hello_for). It ends with [`Input::Connected`] or [`Input::Closed`].
     Dial(LinkId, SocketAddr),
@@ -230,18 +215,14 @@ pub enum Output {
     /// Reads the index in `acl-bootstrap-reset` of the data directory, for this request.
     ReadBootstrapReset(RequestId),
     /// Replaces the file of this name in the data directory. A failure needs no input.
-    #[doc(hidden)]
     Save(&'static str, String),
     /// This client can use none of Consul's servers. It must leave, or they would keep offering its services unchecked.
-    #[doc(hidden)]
     Stranded,
     /// Loads the keys of an auth method, or verifies a signature. It ends with [`Input::Login`].
-    #[doc(hidden)]
     Login(Box<login::Job>),
 }
 
 /// How far a failed dial has come.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum DialStage {
     /// Nothing has answered.
@@ -253,7 +234,6 @@ pub enum DialStage {
 }
 
 /// Why a dial has failed.
-#[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct DialFailure {
     pub stage: DialStage,

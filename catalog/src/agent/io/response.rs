@@ -81,7 +81,6 @@ impl From<Content> for Response {
 
 impl Response {
     /// The response itself, if nothing is left to render, as in a refusal.
-    #[doc(hidden)]
     #[must_use]
     pub const fn rendered(&self) -> Option<&RpcResponse> {
         if let Content::Rendered(response) = &self.content { Some(response) } else { None }
@@ -107,7 +106,6 @@ impl Response {
     }
 
     /// The HTTP headers that say how the agent came by the answer.
-    #[doc(hidden)]
     #[must_use]
     pub fn view_headers(&self) -> Vec<(&'static str, String)> {
         let mut headers = match self.cache {

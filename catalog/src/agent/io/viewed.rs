@@ -101,14 +101,12 @@ impl ViewState {
 
 impl Response {
     /// If it is a delta: the server's state, and the rights of the subscriber.
-    #[doc(hidden)]
     #[must_use]
     pub fn delta_origin(&self) -> Option<(ViewState, Authorizer)> {
         if let Content::Feed(feed) = &self.content { feed.origin() } else { None }
     }
 
     /// `X-Consul-Index`, if a view answers.
-    #[doc(hidden)]
     #[must_use]
     pub fn view_index(&self) -> Option<u64> {
         if let Content::Viewed(viewed) = &self.content {

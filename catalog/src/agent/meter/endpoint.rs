@@ -140,7 +140,6 @@ impl Endpoint {
 
 impl Read {
     /// Consul's name for the time of this read, if it has one.
-    #[doc(hidden)]
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "few reads have one")]
     pub fn metric(&self) -> Option<&'static str> {

@@ -42,7 +42,6 @@ impl View {
     }
 
     /// The number of servers whose state differed in the last state check.
-    #[doc(hidden)]
     #[must_use]
     pub fn diverged_servers(&self) -> usize {
         self.status.servers.all().filter(|(id, _)| self.verdict.diverged.contains(id)).count()

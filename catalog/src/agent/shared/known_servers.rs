@@ -111,7 +111,6 @@ impl KnownServers {
 }
 
 /// The file of a client whose data directory Consul has used last. `earlier` is the file from before that, or empty.
-#[doc(hidden)]
 #[must_use]
 pub fn known_servers_after_consul(earlier: &[u8]) -> String {
     let KnownServers { own, mut rivals, addresses, .. } = KnownServers::decode(earlier);

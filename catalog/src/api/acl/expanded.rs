@@ -13,7 +13,6 @@ use crate::store::{AclRow, Acls};
 
 /// The server that answers, and its settings. That server fills it in.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Resolver {
     pub(crate) node: String,
     pub(crate) default_policy: DefaultPolicy,

@@ -10,7 +10,6 @@ use crate::login;
 use crate::store::{AclRow, Acls};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum LoginRead {
     Method(String),
     Methods,

@@ -11,15 +11,10 @@ mod write;
 mod written;
 
 pub(crate) use copy::AclCopy;
-#[doc(hidden)]
 pub use expanded::Resolver;
-#[doc(hidden)]
 pub use login::LoginRead;
-#[doc(hidden)]
 pub use read::{AclRead, Reference};
-#[doc(hidden)]
 pub use template::TemplateRead;
 pub use write::AclWrite;
-#[doc(hidden)]
 pub use write::{AclMutation, Links, TokenDraft};
 pub(crate) use written::AclReply;

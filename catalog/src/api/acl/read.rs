@@ -17,14 +17,12 @@ use crate::store::{AclRow, Acls, Store};
 
 /// How a policy or role is named.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum Reference {
     Id(Uuid),
     Name(String),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum AclRead {
     Token(Uuid),
     /// Sent only to servers of protocol level 6.

@@ -13,7 +13,6 @@ use crate::store::AclRow;
 const SCHEMA: &str = r#"{"type": "object", "properties": {"name": {"type": "string", "minLength": 1}}, "required": ["name"]}"#;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum TemplateRead {
     All,
     Named(String),

@@ -27,11 +27,10 @@ const RESERVED_BELOW: u128 = 256;
 /// A change of ACL objects to propose through Raft.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct AclWrite(#[doc(hidden)] pub Box<AclMutation>);
+pub struct AclWrite(pub Box<AclMutation>);
 
 /// Without an id, the leader creates an object and chooses one.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum AclMutation {
     /// With the secret that the caller has chosen.
     Bootstrap(Secret),
@@ -60,7 +59,6 @@ pub enum AclMutation {
 
 /// Grants as a request gives them.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Links {
     pub policies: Vec<Reference>,
     pub roles: Vec<Reference>,
@@ -73,7 +71,6 @@ pub struct Links {
 
 /// A token as a request gives it. What is empty is chosen for a new token, and kept in an existing one.
 #[derive(Clone, Default, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct TokenDraft {
     pub accessor: String,
     pub secret: Secret,

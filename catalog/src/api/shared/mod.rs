@@ -22,7 +22,6 @@ fn length(found: &Found) -> usize {
 
 impl Read {
     /// [`Self::answer_as`], with the work shared among all callers of a memo.
-    #[doc(hidden)]
     #[must_use]
     pub fn answer_shared(
         &self,

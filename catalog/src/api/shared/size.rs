@@ -97,7 +97,6 @@ pub(crate) fn is_small(store: &Store, topic: &Topic) -> bool {
 
 impl Read {
     /// Whether it takes little CPU time on this store, and has a small answer.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_quick(&self, store: &Store) -> bool {
         match &self.query {

@@ -40,7 +40,6 @@ pub(crate) enum Subject {
 
 /// One page of a view. An empty filter lets everything pass.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Summary {
     pub(crate) subject: Subject,
     /// Text that a row must contain, in any case.

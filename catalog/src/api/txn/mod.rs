@@ -25,7 +25,6 @@ const HIDDEN_ROW_BYTES: usize = 32;
 
 /// One operation, with what the log's [`Operation`] does not carry.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct Step {
     pub operation: Operation,
     /// The session of an operation on a key, as the client wrote it.

@@ -144,7 +144,6 @@ impl MemoryFiles {
     }
 
     /// Flips one bit of the newest snapshot of a stopped server. Returns whether there was one.
-    #[doc(hidden)]
     pub fn flip_snapshot_bit(&self, rng: &mut Rng) -> bool {
         let Some(newest) = numbers(self, snapshots::PREFIX).unwrap_or_default().pop() else {
             return false;

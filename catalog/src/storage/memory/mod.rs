@@ -156,13 +156,11 @@ impl MemoryFiles {
     }
 
     /// Sets the time of day, from which the ages of files follow.
-    #[doc(hidden)]
     pub fn set_time(&self, now: Duration) {
         self.disk().now = Some(now);
     }
 
     /// A live WAL segment or snapshot that a power cut could shorten or remove.
-    #[doc(hidden)]
     #[must_use]
     pub fn unsynced_file(&self) -> Option<String> {
         let disk = self.disk();
@@ -176,7 +174,6 @@ impl MemoryFiles {
     }
 
     /// Makes these files a copy of themselves, as after a move to another volume.
-    #[doc(hidden)]
     pub fn mark_copied(&self) {
         self.disk().directory_id += 1;
     }

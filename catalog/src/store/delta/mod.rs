@@ -16,7 +16,6 @@ use crate::entry::{self, CheckDefinition, Listeners, Timing};
 
 /// The rows that an agent can subscribe to. Names are folded.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[doc(hidden)]
 pub enum Subject {
     /// The instances of a service, with their nodes and checks.
     Service(String),

@@ -13,7 +13,6 @@ const SERVERS_MAX: usize = 32;
 const NODE_ID_BYTES_MAX: usize = 64;
 
 /// The cluster of which a backup was made.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Origin {
@@ -33,7 +32,6 @@ fn has_room(ids: &BTreeSet<String>, node_id: &str) -> bool {
 }
 
 /// Finds the servers that the catalog in a backup of Uwasa lists.
-#[doc(hidden)]
 #[derive(Default, Debug)]
 pub struct ListedServers {
     /// The ids of all nodes, by their names in lower case. A backup has its nodes before its services.

@@ -28,7 +28,6 @@ pub fn decode_without_values(text: &str) -> Result<Config, Vec<String>> {
 }
 
 /// The keys of a file whose values should be durations, and are not.
-#[doc(hidden)]
 #[must_use]
 pub fn invalid_durations(text: &str) -> Vec<String> {
     let Ok(Value::Object(mut object)) = super::json::first_value(text) else { return Vec::new() };

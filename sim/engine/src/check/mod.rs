@@ -47,11 +47,8 @@ pub use verdict::{Invariant, Standing, Violation};
 /// What a checker has found so far.
 #[derive(Clone, Debug, Default)]
 pub struct Finding {
-    #[doc(hidden)]
     pub exercised: u64,
-    #[doc(hidden)]
     pub violations: u64,
-    #[doc(hidden)]
     pub first: Option<Violation>,
     /// For how long the checker was off, by reason.
     excused: Vec<(&'static str, Nanos)>,
@@ -74,7 +71,6 @@ impl Finding {
     }
 
     /// The checker was off for this long.
-    #[doc(hidden)]
     pub fn excuse(&mut self, reason: &'static str, time: Nanos) {
         match self.excused.iter_mut().find(|it| it.0 == reason) {
             Some((_, total)) => *total = total.saturating_add(time),
@@ -101,7 +97,6 @@ impl Finding {
         }
     }
 
-    #[doc(hidden)]
     pub fn verdict(self, name: &'static str) -> Invariant {
         let standing = self.standing();
         let Self { exercised, violations, first, .. } = self;
@@ -377,7 +372,6 @@ impl Invariants {
         Self { phase, modelled, ..Self::only(datacenter, servers, &|name| datacenter.checks(name)) }
     }
 
-    #[doc(hidden)]
     pub fn only(
         datacenter: &Datacenter,
         servers: Option<Box<dyn ServerCheckers>>,
@@ -421,7 +415,6 @@ impl Invariants {
         }
     }
 
-    #[doc(hidden)]
     pub fn observe(&mut self, moment: Moment, fact: &Fact<'_>, world: WorldView<'_>) {
         let kind = Kind::of(fact);
         self.phase.observe(kind, moment, fact, world);
@@ -437,7 +430,6 @@ impl Invariants {
         }
     }
 
-    #[doc(hidden)]
     pub fn observe_server(&mut self, moment: Moment, fact: &ServerFact) {
         if let ServerFact::Reached { index: 1.. } = fact {
             self.phase.applied_since.entry(moment.node).or_insert(moment.at);
@@ -459,7 +451,6 @@ impl Invariants {
     }
 
     /// The verdicts if the run ends at this time.
-    #[doc(hidden)]
     pub fn judge(&mut self, at: Nanos, world: WorldView<'_>) -> Vec<Invariant> {
         self.account(at, world).0
     }

@@ -260,7 +260,6 @@ pub struct HttpRequest {
 }
 
 /// A finished request of an `api` client.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ApiCall {
     /// The position of its block in `Servers::api`.

@@ -6,7 +6,6 @@ use uwasa_sim_scenario::{LookupKind, Watched};
 
 /// The state of a host and of its agent. Applications and services on a host pause with it, and run unless it is off.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum HostState {
     /// The machine has no power, or has not booted yet.
     Off,
@@ -22,7 +21,6 @@ pub enum HostState {
 
 /// A check status, or the worst status of several checks.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[non_exhaustive]
 pub enum Health {
     /// Passing.
     Passing,
@@ -34,7 +32,6 @@ pub enum Health {
 
 /// What a client asked for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum CallKind {
     /// A `put`, or a whole `swap` including its read.
     Write,
@@ -46,7 +43,6 @@ pub enum CallKind {
 
 /// How a request ended for its client.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum CallResult {
     /// The servers answered. A compare-and-set that lost its race counts too.
     Ok,
@@ -62,7 +58,6 @@ pub enum CallResult {
 
 /// A finished operation on a key. It ends at the moment of its fact, whose node is the client's host.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Call {
     /// The client's position among all clients.
     pub client: u32,
@@ -77,7 +72,6 @@ pub struct Call {
 }
 
 impl Call {
-    #[doc(hidden)]
     pub const fn new(
         client: u32,
         key: u32,
@@ -91,7 +85,6 @@ impl Call {
 
 /// A finished DNS or HTTP lookup of a service.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Lookup {
     /// The client's position among all clients; those of `Servers::lookups` follow those of `Servers::clients`.
     pub client: u32,
@@ -110,7 +103,6 @@ pub struct Lookup {
 }
 
 impl Lookup {
-    #[doc(hidden)]
     pub const fn new(
         client: u32,
         service: u32,
@@ -126,7 +118,6 @@ impl Lookup {
 
 /// A blocking query of a `watch` or `watch_service` client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Watch {
     /// The client's position among all clients.
     pub client: u32,
@@ -143,7 +134,6 @@ pub struct Watch {
 }
 
 impl Watch {
-    #[doc(hidden)]
     pub const fn new(
         client: u32,
         target: Watched,
@@ -158,7 +148,6 @@ impl Watch {
 
 /// A version of a key, of the keys with a prefix, or of the instances of a service with their health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Version {
     /// The `X-Consul-Index` of a read that returns it.
     pub index: u64,
@@ -167,7 +156,6 @@ pub struct Version {
 }
 
 impl Version {
-    #[doc(hidden)]
     pub const fn new(index: u64, content: u64) -> Self {
         Self { index, content }
     }
@@ -175,7 +163,6 @@ impl Version {
 
 /// A step in the life of a lock, as its client sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum LockStep {
     /// It starts to compete for the lock.
     Waiting,
@@ -189,7 +176,6 @@ pub enum LockStep {
 
 /// How a holder found out that it must stop.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum LockLoss {
     /// Its blocking query or a renewal showed that the session no longer holds the key.
     Revoked,
@@ -205,7 +191,6 @@ pub enum LockLoss {
 
 /// Damage to the files of a server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum DiskDamage {
     /// A block of the WAL was zeroed.
     Zeroed,
@@ -223,7 +208,6 @@ pub enum DiskDamage {
 
 /// The services and checks of one node, without `serfHealth` and the `consul` service. Both lists are sorted.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Registered {
     /// The ids of the services.
     pub services: Vec<String>,
@@ -232,7 +216,6 @@ pub struct Registered {
 }
 
 impl Registered {
-    #[doc(hidden)]
     pub const fn new(services: Vec<String>, checks: Vec<(String, Health)>) -> Self {
         Self { services, checks }
     }

@@ -7,7 +7,6 @@ use uwasa_sim_scenario::Edit;
 use super::Health;
 
 /// A step of an agent's services and checks. Checks are named by their ids.
-#[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum LocalStep {
     /// A process has loaded its files, whose checks begin with this status, at this Unix time.

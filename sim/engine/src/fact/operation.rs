@@ -33,7 +33,6 @@ pub enum End {
 /// One operation of a client on a key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(from = "Row", into = "Row")]
-#[non_exhaustive]
 pub struct Operation {
     /// Who: its number among `ServerHistory::clients`.
     pub client: u32,
@@ -56,11 +55,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    #[doc(hidden)]
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "other crates cannot name the fields of a non-exhaustive struct"
-    )]
+    #[expect(clippy::too_many_arguments, reason = "one for each field")]
     pub const fn new(
         client: u32,
         key: u32,

@@ -13,7 +13,6 @@ use crate::fact::operation::Operation;
 /// Something that happened at a server, at an agent, or to a client. The node of its moment is the host where it
 /// happened, unless the variant says otherwise. Keys, services and clients are positions in the lists of `Servers`.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum ServerFact {
     /// A server starts, with its state store at this index.
     Began {
@@ -148,20 +147,29 @@ pub enum ServerFact {
         cause: SessionEnd,
     },
     /// A lock client asks for a new session.
-    #[doc(hidden)]
-    LockSessionAsked { client: u32 },
+    LockSessionAsked {
+        client: u32,
+    },
     /// Its latest session is no longer in the state store, at the first server that applies that.
-    #[doc(hidden)]
-    LockSessionGone { client: u32 },
+    LockSessionGone {
+        client: u32,
+    },
     /// A step of this agent's local state, and what the clock of its host shows.
-    #[doc(hidden)]
-    Local { clock: Nanos, step: super::LocalStep },
+    Local {
+        clock: Nanos,
+        step: super::LocalStep,
+    },
     /// A service or check of a host changes in the catalog, at the first server that applies it.
-    #[doc(hidden)]
-    Stored { host: NodeIndex, item: uwasa_server_types::Item, health: Option<Health> },
+    Stored {
+        host: NodeIndex,
+        item: uwasa_server_types::Item,
+        health: Option<Health>,
+    },
     /// That server has applied several writes to the node of an instance at once. `Listed` shows only their result.
-    #[doc(hidden)]
-    Rewritten { service: u32, host: NodeIndex },
+    Rewritten {
+        service: u32,
+        host: NodeIndex,
+    },
     /// The true health of the service's instance on this host changes; at first it is critical. It is critical while its
     /// process is dead or hangs, and while the host is off or paused.
     Instance {
@@ -281,7 +289,6 @@ pub enum ServerFact {
         catalog: Option<Registered>,
     },
     /// What the checkers of ACLs observe.
-    #[doc(hidden)]
     Acl(super::AclFact),
     /// A request with or about an ACL token has its answer.
     Token {
@@ -293,76 +300,65 @@ pub enum ServerFact {
         used: TokenUse,
     },
     /// A server on a copied or moved directory has no replica yet, and serves stale reads from the state at this index.
-    #[doc(hidden)]
-    WaitsWithState { index: u64 },
+    WaitsWithState {
+        index: u64,
+    },
     /// This server has applied a restore, or installed a snapshot with one. It need not be the first.
-    #[doc(hidden)]
     RestoreArrived,
     /// This host gets the data directory of another, which keeps none.
-    #[doc(hidden)]
-    DiskMoved { from: NodeIndex },
+    DiskMoved {
+        from: NodeIndex,
+    },
     /// The data directory of this host is replaced by a copy.
-    #[doc(hidden)]
     DiskCopied,
     /// This server keeps its log under a new Raft id, which has no vote yet.
-    #[doc(hidden)]
     NewRaftId,
     /// This server starts after a rollback of all servers. Until [`Self::Began`], its state may be of the abandoned history.
-    #[doc(hidden)]
     Rewound,
     /// A Raft message that a `delay_raft` has held back reaches this server, perhaps after the end of that fault.
-    #[doc(hidden)]
     LateFrame,
     /// The state store has refused a step of a restore as superseded.
-    #[doc(hidden)]
     RestoreRefused,
     /// A leadership transfer is answered with success.
-    #[doc(hidden)]
-    Transferred { to: NodeIndex, began: Nanos },
+    Transferred {
+        to: NodeIndex,
+        began: Nanos,
+    },
     /// What the checkers of views observe.
-    #[doc(hidden)]
     View(super::ViewFact),
-    #[doc(hidden)]
     Charged(super::guard::Charge),
-    #[doc(hidden)]
     Certificate(super::guard::CertificateFact),
-    #[doc(hidden)]
     State(super::guard::StateFact),
-    #[doc(hidden)]
     Choice(super::guard::ChoiceFact),
     /// The token of an instance, or else of its agent, gains or loses its rights, at the first server that applies it.
-    #[doc(hidden)]
-    OwnToken { host: NodeIndex, service: Option<u32>, is_valid: bool },
+    OwnToken {
+        host: NodeIndex,
+        service: Option<u32>,
+        is_valid: bool,
+    },
     /// This server answers whether it is ready.
-    #[doc(hidden)]
     Ready(bool),
     /// An operator asks the leader to remove this server from the Raft configuration.
-    #[doc(hidden)]
     RemovalAsked,
     /// An operator confirms the move of this running server.
-    #[doc(hidden)]
     MoveConfirmed,
     /// The rate limit of a server has refused a blocking query or a subscription of this host. A client agent also gets this fact
     /// if the leader has refused one of a follower at which that client waits.
-    #[doc(hidden)]
     QueryRefused,
     /// The rate limit of a server has refused a fetch or a subscription for the views of this host.
-    #[doc(hidden)]
     FetchRefused,
     /// This moved server is the first to go on under a new cluster id.
-    #[doc(hidden)]
     NewClusterId,
     /// The node of this host, or an instance there, has changed after the index of the list of checks, although a check applies to it.
-    #[doc(hidden)]
-    CheckListLags { host: NodeIndex },
+    CheckListLags {
+        host: NodeIndex,
+    },
     /// A request of an `api` client is over.
-    #[doc(hidden)]
     Api(std::sync::Arc<super::api::ApiCall>),
 }
 
 /// The outcome of a request with or about an ACL token.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum TokenUse {
     /// It was deleted.
     Revoked,
@@ -383,7 +379,6 @@ pub enum TokenUse {
 
 /// What a server thinks of who leads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Sight {
     /// The latest term that it knows.
     pub term: u64,
@@ -394,7 +389,6 @@ pub struct Sight {
 }
 
 impl Sight {
-    #[doc(hidden)]
     pub const fn new(term: u64, leader: Option<NodeIndex>, stands: bool) -> Self {
         Self { term, leader, stands }
     }

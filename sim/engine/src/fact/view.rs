@@ -4,7 +4,6 @@ use uwasa_sim_base::{Nanos, NodeIndex};
 
 /// What the checkers of views observe.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum ViewFact {
     /// A view has new contents. The text says how they differ from the server's state at their index.
     Updated(Option<String>),
@@ -13,10 +12,8 @@ pub enum ViewFact {
     /// The next `Lookup` has come through the agent cache.
     Cached(CacheUse),
     /// The ages that the agents report for the views of the next `Behind`.
-    #[doc(hidden)]
     Ages(Vec<Nanos>),
     /// Like `Behind`, for the views of known services that the agent no longer follows.
-    #[doc(hidden)]
     Unfollowed(Vec<(NodeIndex, String, u64)>),
 }
 

@@ -250,7 +250,6 @@ impl Quantiles {
 
 impl Outcome {
     /// Whether a user's application has run. The invariants are then its own, and only its test can repeat the run.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_application(&self) -> bool {
         self.invariants.iter().any(|it| it.name == crate::check::PANIC)

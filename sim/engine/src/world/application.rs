@@ -145,6 +145,5 @@ pub enum Effect {
     /// The trigger of this fault has come.
     BeginFault(u32),
     /// The gossip node of the host broadcasts a user event.
-    #[doc(hidden)]
     Broadcast(NodeIndex, Box<Command>),
 }

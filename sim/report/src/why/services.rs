@@ -124,7 +124,6 @@ fn instance_lines(
                     Status::Passing => "is healthy",
                     Status::Warning => "is degraded",
                     Status::Critical => "is down",
-                    other => other.word(),
                 };
                 format!("{name} on {host_name} {is}")
             }

@@ -25,7 +25,6 @@ impl FaultKind {
     }
 
     /// The roles that it names, each once.
-    #[doc(hidden)]
     pub fn roles(&self) -> Vec<(Role, &'static str)> {
         let mut kind = self.clone();
         let lists = kind.lists();
@@ -38,7 +37,6 @@ impl FaultKind {
     }
 
     /// The fault with each role replaced by its hosts. In a partition, a role takes its hosts from the other sides.
-    #[doc(hidden)]
     pub fn resolved(&self, hosts: &dyn Fn(Role) -> Vec<NodeIndex>) -> Self {
         let mut kind = self.clone();
         let is_partition = matches!(kind, Self::Partition { .. });

@@ -7,13 +7,11 @@ use crate::named;
 
 impl Measure {
     /// Its key in JSON, where times end in `_s`.
-    #[doc(hidden)]
     pub fn json_key(self) -> String {
         format!("{}{}", self.key(), if self.is_time() { "_s" } else { "" })
     }
 
     /// The label of its figure.
-    #[doc(hidden)]
     pub const fn label(self) -> &'static str {
         match self {
             Self::WritesUnavailable => "writes were unavailable",
@@ -41,7 +39,6 @@ impl Measure {
     }
 
     /// The rows of a table of zones. Latencies and failures have the table of requests.
-    #[doc(hidden)]
     pub fn headlines() -> impl Iterator<Item = Self> {
         Self::ALL
             .iter()
@@ -52,7 +49,6 @@ impl Measure {
 
 impl Objective {
     /// `writes in zone b are unavailable for at most 5 s`.
-    #[doc(hidden)]
     pub fn words(&self) -> String {
         let bound = |value: u64| {
             if self.measure.is_count() {

@@ -38,25 +38,21 @@ impl Default for AclPlan {
 }
 
 impl Servers {
-    #[doc(hidden)]
     pub const fn has_acls(&self) -> bool {
         self.acl.is_some() || !self.tokens.is_empty()
     }
 
     /// The settings that hold if ACLs are on.
-    #[doc(hidden)]
     pub fn acls(&self) -> AclPlan {
         self.acl.unwrap_or_default()
     }
 
     /// The position of this datacenter.
-    #[doc(hidden)]
     pub fn position(&self) -> usize {
         self.federation.as_ref().map_or(0, |it| it.index)
     }
 
     /// Whether another datacenter owns the ACL objects.
-    #[doc(hidden)]
     pub fn is_secondary(&self) -> bool {
         self.acl.is_some_and(|it| it.primary != self.position())
     }

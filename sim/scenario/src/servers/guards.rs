@@ -53,7 +53,6 @@ impl Guards {
 
 impl Servers {
     /// Whether the instances of this service have tokens of their own; with `None`, whether the agents have.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_own_token(&self, service: Option<u32>) -> bool {
         let name = |it: u32| &self.services[it as usize].name;

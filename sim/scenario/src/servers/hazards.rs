@@ -17,35 +17,26 @@ const ACL_LEVEL: u32 = 4;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RaftDelay {
     /// The share of messages that is late, in millionths.
-    #[doc(hidden)]
     pub share: u32,
-    #[doc(hidden)]
     pub longest: Nanos,
     /// A late message also arrives in time.
-    #[doc(hidden)]
     pub duplicate: bool,
     /// The sender's connection breaks behind a late message.
-    #[doc(hidden)]
     pub reconnect: bool,
 }
 
 /// The settings that `reconfigure` changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Overrides {
-    #[doc(hidden)]
     pub server: Option<bool>,
-    #[doc(hidden)]
     pub election: Option<Nanos>,
-    #[doc(hidden)]
     pub bootstrap_expect: Option<u32>,
     /// The protocol level that the agent announces.
-    #[doc(hidden)]
     pub level: Option<u32>,
 }
 
 impl Overrides {
     /// These, and the `earlier` ones that they leave alone.
-    #[doc(hidden)]
     pub fn or(self, earlier: Self) -> Self {
         Self {
             server: self.server.or(earlier.server),

@@ -91,7 +91,6 @@ impl Load {
 
 impl Servers {
     /// The connections of `clients`, then those of `lookups`.
-    #[doc(hidden)]
     pub fn connections(&self) -> Vec<Connection> {
         let clients = (0..)
             .zip(&self.clients)

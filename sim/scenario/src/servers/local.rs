@@ -18,7 +18,6 @@ const DRIFTS: [(&str, Drift); 4] = [
 ];
 
 /// A request to the agent of a host. Services are positions in `Servers::services`.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Edit {
     Register(u32),
@@ -34,7 +33,6 @@ pub enum Edit {
 }
 
 /// How the catalog comes to differ from an agent.
-#[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Drift {
     /// The instance is deregistered.

@@ -5,7 +5,6 @@ use crate::{FaultKind, Nanos, NodeIndex, ReadMode};
 
 /// The `[agent]` table: settings that all agents share.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct AgentSettings {
     /// How long a request waits for a leader.
     pub rpc_hold_timeout: Nanos,
@@ -27,7 +26,6 @@ pub struct AgentSettings {
 
 /// A service, with one instance on each of its hosts.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Service {
     /// Its name, and the id of each instance.
     pub name: String,
@@ -39,7 +37,6 @@ pub struct Service {
 
 /// A health check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Check {
     /// The time between two runs, or between two updates of a TTL check.
     pub interval: Nanos,
@@ -59,7 +56,6 @@ pub struct Check {
 
 /// The session of a lock client.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct SessionSettings {
     /// How long nobody can acquire a lock whose session has ended.
     pub lock_delay: Nanos,
@@ -69,7 +65,6 @@ pub struct SessionSettings {
 
 /// Clients that look up services, or wait for changes.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Lookups {
     /// The host of each client.
     pub on: Vec<NodeIndex>,
@@ -91,7 +86,6 @@ pub struct Lookups {
 
 /// How a client asks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum LookupKind {
     /// A DNS query for `NAME.service.consul`.
     Dns,
@@ -106,7 +100,6 @@ pub enum LookupKind {
 
 /// A key or a service, by its position in `Servers::keys` or `Servers::services`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-#[non_exhaustive]
 pub enum Watched {
     /// A key.
     Key(u32),
@@ -118,7 +111,6 @@ pub enum Watched {
 
 /// Hosts that are known only when a fault begins.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Role {
     /// The Raft leader; during an election, the last leader if it still runs.
     Leader,
@@ -140,7 +132,6 @@ impl Role {
     ];
 
     /// The index that stands for this role in a list of hosts. No host has it.
-    #[doc(hidden)]
     pub const fn placeholder(self) -> NodeIndex {
         NodeIndex::MAX - 1 - self as NodeIndex
     }
@@ -155,7 +146,6 @@ impl Role {
 /// A fault of `Scenario::faults` that names roles. There, its lists hold only the hosts that it names directly. From the
 /// start of the fault on, `WorldView::scenario` shows the resolved lists.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct RoleFault {
     /// Its position in `Scenario::faults`.
     pub fault: u32,
@@ -174,7 +164,6 @@ impl Eq for RoleFault {}
 
 /// A restart in `Scenario::faults` that also changes what the agent is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct NewServer {
     /// Its position in `Scenario::faults`.
     pub fault: u32,
@@ -184,7 +173,6 @@ pub struct NewServer {
 
 /// A fault of disks or services, or an operator's command.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Action {
     /// When it begins.
     pub at: Nanos,
@@ -198,7 +186,6 @@ pub struct Action {
 
 /// What an [`Action`] does.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum ActionKind {
     /// `hang_disk`: disk jobs stall.
     HangDisk,
@@ -253,55 +240,39 @@ pub enum ActionKind {
     /// `recover`: the server restarts with the file `server/recover`.
     Recover,
     /// `register`, `deregister`, `reload`, `maintenance` or `drift_catalog`.
-    #[doc(hidden)]
     Edit(Edit),
     /// `copy_disk`: the server next starts on a copy of its data directory.
-    #[doc(hidden)]
     CopyDisk,
     /// `move_disk`: this spare host starts as a server, on the data directory of a stopped one.
-    #[doc(hidden)]
     MoveDisk(NodeIndex),
     /// `slow_download`: callers that read slowly fill the agent's budget for responses.
-    #[doc(hidden)]
     SlowDownload,
     /// `move_disk` with `stray`: the spare host gets a copy, and the original stays behind.
-    #[doc(hidden)]
     MoveCopy(NodeIndex),
     /// `clone_disk` with `stray`: the clone is not meant to be part of the cluster.
-    #[doc(hidden)]
     StrayClone(NodeIndex),
     /// `recover` with `restart = false`: only the file is created.
-    #[doc(hidden)]
     RequestRecovery,
     /// `confirm_move`: the operator declares that the original of a moved server is gone.
-    #[doc(hidden)]
     ConfirmMove,
     /// `remove_peer`: the leader is asked to remove the server from the Raft configuration.
-    #[doc(hidden)]
     RemovePeer,
     /// `diverge`: the server's state store gets a key that is not in the log.
-    #[doc(hidden)]
     Diverge,
     /// `verify`: the server is asked for a comparison of the states.
-    #[doc(hidden)]
     Verify,
     /// `ready`: the server is asked once a second whether it is ready.
-    #[doc(hidden)]
     AskReady,
     /// `revoke_token`: the token of the instance of this service, or else that of the agent, has no rights.
-    #[doc(hidden)]
     RevokeToken(Option<u32>),
     /// `replace_ca`: the agent is asked to delete the CA of `auto_encrypt`.
-    #[doc(hidden)]
     ReplaceCa,
     /// `claim_clients`: the server tells the waiting clients to use its cluster.
-    #[doc(hidden)]
     ClaimClients,
 }
 
 impl ActionKind {
     /// The spare host that gets a data directory.
-    #[doc(hidden)]
     #[must_use]
     pub const fn target(self) -> Option<NodeIndex> {
         if let Self::CloneDisk(to)
@@ -341,7 +312,6 @@ impl ActionKind {
 
 /// How a service instance fails.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Failure {
     /// Its process exits, so checks fail at once.
     Exit,

@@ -16,7 +16,6 @@ const TIMEOUT: Nanos = 10 * SECOND;
 
 /// The place of a datacenter among those of its scenario.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct Federation {
     /// Its position in `names`.
     pub index: usize,
@@ -28,7 +27,6 @@ pub struct Federation {
 
 /// Clients that send requests to other datacenters, through the agent of their host.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct RemoteClients {
     /// The line of the block in the scenario file.
     pub line: usize,
@@ -52,7 +50,6 @@ pub struct RemoteClients {
 
 /// What [`RemoteClients`] do.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum RemoteVerb {
     /// Write a key with `?dc=`.
     Put,
@@ -66,7 +63,6 @@ pub enum RemoteVerb {
 
 impl RemoteVerb {
     /// As in reports.
-    #[doc(hidden)]
     pub const fn label(self) -> &'static str {
         match self {
             Self::Put => "put",

@@ -15,7 +15,6 @@ const TTL: Nanos = 30 * SECOND;
 
 /// Clients that create tokens, revoke them, and use each other's. With any, all agents have ACLs on.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct TokenClients {
     /// The host of each.
     pub on: Vec<NodeIndex>,

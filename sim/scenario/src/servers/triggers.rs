@@ -7,7 +7,6 @@ use crate::{Fault, Nanos};
 
 /// Something that begins at a server, and during which a fault does the most harm.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub enum Trigger {
     /// It asks for votes, or grants one.
     Election,
@@ -29,7 +28,6 @@ pub enum Trigger {
 
 impl Trigger {
     /// All of them, with their names in scenarios.
-    #[doc(hidden)]
     pub const ALL: [(&str, Self); 8] = [
         ("election", Self::Election),
         ("new_leader", Self::NewLeader),
@@ -41,7 +39,6 @@ impl Trigger {
         ("restore", Self::Restore),
     ];
 
-    #[doc(hidden)]
     pub const fn name(self) -> &'static str {
         Self::ALL[self as usize].0
     }

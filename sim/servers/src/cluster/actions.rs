@@ -63,7 +63,6 @@ impl Cluster {
                     (0..).zip(&self.hosts).filter(|(_, it)| it.life > 0 && it.process.is_none());
                 down.map(|(host, _)| host).collect()
             }
-            other => unreachable!("{other:?} is not simulated"),
         };
         hosts.order();
         hosts
@@ -189,7 +188,6 @@ impl Cluster {
                 }
             }
             ActionKind::Backup(_) | ActionKind::Restore(_) => {}
-            other => unreachable!("{other:?} is not simulated"),
         }
     }
 }

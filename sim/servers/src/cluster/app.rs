@@ -141,7 +141,7 @@ impl Io<'_> {
             Parsed::Response(it) => {
                 Err(CallResult::Error(String::from_utf8_lossy(&it.body).into()))
             }
-            Parsed::Local(_) | Parsed::Agent { .. } | _ => {
+            Parsed::Local(_) | Parsed::Agent { .. } => {
                 Err(CallResult::Error("the request is not one for the servers".into()))
             }
         }

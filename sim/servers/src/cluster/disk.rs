@@ -52,11 +52,12 @@ pub(super) struct Disk {
 
 /// Snapshots after `entries`. The real thresholds are so high that no simulated run would reach them.
 pub(super) fn compaction(entries: u64) -> Compaction {
-    let mut it = Compaction::default();
-    it.snapshot_writes = entries;
-    it.segment_bytes = entries * ENTRY_BYTES / 2;
-    it.trailing_entries = usize::try_from(entries / 2).unwrap_or(usize::MAX);
-    it
+    Compaction {
+        snapshot_writes: entries,
+        segment_bytes: entries * ENTRY_BYTES / 2,
+        trailing_entries: usize::try_from(entries / 2).unwrap_or(usize::MAX),
+        ..Compaction::default()
+    }
 }
 
 impl Disk {
@@ -238,7 +239,6 @@ impl Cluster {
                     it.saved.clear();
                     true
                 }
-                other => unreachable!("{other:?} is not simulated"),
             };
             if is_done {
                 it.disk.has_lost = true;

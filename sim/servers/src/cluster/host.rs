@@ -535,7 +535,7 @@ impl Cluster {
                 self.give(host, Task::Input(Input::Login(report)));
             }
             Output::Save(name, content) => _ = it.disk.files().replace(name, content.as_bytes()),
-            Output::Server(_) | _ => unreachable!("the agent keeps its server, and has no more"),
+            Output::Server(_) => unreachable!("the agent keeps its server"),
         }
     }
 

@@ -444,7 +444,6 @@ impl Ledger {
                     });
                     Version::new(index, service_content(instances.collect()))
                 }
-                other => unreachable!("{other:?} is not simulated"),
             };
             // A server that has loaded a snapshot knows only an upper bound for the index of a service or an absent key.
             let is_exact = matches!(target, Watched::Key(_)) && version.content != 0;

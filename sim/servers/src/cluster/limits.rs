@@ -20,7 +20,7 @@ pub(super) fn settings(limits: Limits) -> RateLimits {
     RateLimits { read, write, is_permissive, client, client_burst }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the enums are non-exhaustive")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "all other requests are exempt")]
 fn classify(request: &RpcRequest, plan: &Servers, clock: u64) -> Charge {
     use RequestClass::{Exempt, Read, Write};
     let mut has_priority = false;

@@ -201,7 +201,7 @@ impl Cluster {
                     why.trim()
                 ));
             }
-            Parsed::Agent { .. } | _ => unreachable!("these endpoints need no I/O"),
+            Parsed::Agent { .. } => unreachable!("these endpoints need no I/O"),
         }
         self.emit_local(host, LocalStep::Edited(edit, begins), context);
         self.observe_checks(host, context);

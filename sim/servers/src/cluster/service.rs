@@ -62,7 +62,6 @@ pub(super) const fn status(health: Health) -> &'static str {
         Health::Passing => PASSING,
         Health::Warning => WARNING,
         Health::Critical => CRITICAL,
-        _ => unreachable!(),
     }
 }
 
@@ -206,7 +205,6 @@ impl Cluster {
             let failing = instance.failures.iter().map(|(_, how)| match how {
                 Failure::Warn => Health::Warning,
                 Failure::Exit | Failure::Hang => Health::Critical,
-                other => unreachable!("{other:?} is not simulated"),
             });
             let health =
                 if runs { failing.max().unwrap_or(Health::Passing) } else { Health::Critical };

@@ -151,6 +151,5 @@ fn take_state(wan: &mut World<'_>, node: NodeIndex, state: HostState) {
             wan.resume(node);
             wan.unblock(node);
         }
-        other => unreachable!("{other:?} is not simulated"),
     }
 }

@@ -7,15 +7,12 @@ mod acl;
 mod login;
 mod mesh;
 mod names;
-#[doc(hidden)]
 pub mod object;
 mod read;
 mod regexp;
-#[doc(hidden)]
 pub mod rows;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod values;
 mod write;
 
@@ -23,9 +20,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::text::start;
 
-#[doc(hidden)]
 pub use acl::identity;
-#[doc(hidden)]
 pub use mesh::to_json;
 pub use read::read;
 pub use write::write;
@@ -64,7 +59,6 @@ pub const fn is_consul(first: u8) -> bool {
 
 /// What a conversion has carried over and what it has left out, each with its count.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-#[non_exhaustive]
 pub struct Inventory {
     /// Such as `keys`.
     pub kept: BTreeMap<&'static str, u64>,
@@ -76,7 +70,6 @@ pub struct Inventory {
 
 impl Inventory {
     /// The servers of which the backup was made; `None` if its catalog lists none.
-    #[doc(hidden)]
     #[must_use]
     pub fn origin(&self) -> Option<&super::Origin> {
         Some(&self.origin).filter(|it| !it.consul_servers.is_empty())
@@ -103,14 +96,12 @@ impl Inventory {
     }
 
     /// The quoted names of the objects of a kind that was left out.
-    #[doc(hidden)]
     #[must_use]
     pub fn names(&self, what: &str) -> &[String] {
         self.names.get(what).map_or(&[], Vec::as_slice)
     }
 
     /// The quoted names of the policies with empty levels or capitals.
-    #[doc(hidden)]
     #[must_use]
     pub fn respelled_policies(&self) -> &[String] {
         self.names(RESPELLED)
@@ -131,7 +122,6 @@ impl Inventory {
 /// Why Consul's state cannot be read.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("record {record} of Consul's state: {cause}")]
-#[non_exhaustive]
 pub struct StateError {
     /// The number of the record; 0 is the header.
     pub record: u64,

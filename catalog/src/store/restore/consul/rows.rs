@@ -190,12 +190,13 @@ pub(super) fn query(row: Object<'_>, index: u64) -> (QueryRow, QueryOptions) {
 }
 
 pub(super) fn autopilot(row: Object<'_>, index: u64) -> AutopilotRow {
-    let mut config = AutopilotConfig::default();
-    config.cleanup_dead_servers = row.is("CleanupDeadServers");
-    config.last_contact_threshold = Duration::from_nanos(row.natural("LastContactThreshold"));
-    config.max_trailing_logs = row.natural("MaxTrailingLogs");
-    config.min_quorum = row.natural("MinQuorum");
-    config.server_stabilization_time = Duration::from_nanos(row.natural("ServerStabilizationTime"));
+    let config = AutopilotConfig {
+        cleanup_dead_servers: row.is("CleanupDeadServers"),
+        last_contact_threshold: Duration::from_nanos(row.natural("LastContactThreshold")),
+        max_trailing_logs: row.natural("MaxTrailingLogs"),
+        min_quorum: row.natural("MinQuorum"),
+        server_stabilization_time: Duration::from_nanos(row.natural("ServerStabilizationTime")),
+    };
     let (create_index, modify_index) = indexes(row, index);
     AutopilotRow { config, create_index, modify_index }
 }

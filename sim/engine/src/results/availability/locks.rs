@@ -135,7 +135,7 @@ impl From<&SessionEnd> for SessionCause {
             SessionEnd::NodeGone => Self::NodeGone,
             SessionEnd::CheckRemoved(check) => Self::CheckRemoved(check.clone()),
             SessionEnd::CheckCritical(check) => Self::CheckCritical(check.clone()),
-            SessionEnd::Destroyed | _ => Self::Destroyed,
+            SessionEnd::Destroyed => Self::Destroyed,
         }
     }
 }

@@ -14,7 +14,6 @@ const NEGLIGIBLE: u64 = 100_000;
 /// The impact of a run's faults on its clients.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Impact {
     /// One entry per region of the scenario.
     pub zones: Vec<Zone>,
@@ -30,7 +29,6 @@ pub struct Impact {
 /// A region, as its clients saw the run.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Zone {
     /// The name of the region.
     pub name: String,
@@ -53,7 +51,6 @@ pub struct Zone {
 
 /// A period in which clients in a zone could not write, read or watch, or got wrong answers about a service.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Outage {
     /// Its position in [`Impact::zones`].
     pub zone: u16,
@@ -83,7 +80,6 @@ pub struct Outage {
 
 /// A lock that was taken from its holder, or that the holder had to give up.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LostLock {
     /// The key.
     pub key: String,
@@ -123,7 +119,6 @@ pub struct Overlap {
 /// Why a holder stopped working.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum HolderStop {
     /// Its host lost power.
     HostOff,
@@ -142,7 +137,6 @@ pub enum HolderStop {
 /// Why the leader ended a session.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum SessionCause {
     /// Its client destroyed it.
     Destroyed,
@@ -158,7 +152,6 @@ pub enum SessionCause {
 
 /// The value of a [`Measure`] in one run.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Reading {
     /// Microseconds, a count, or the millionths of a share.
     pub value: u64,
@@ -244,7 +237,6 @@ impl Impact {
     }
 
     /// Whether no client had an outage or lost a lock.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_unharmed(&self) -> bool {
         self.outages.iter().all(Outage::is_negligible)
@@ -289,7 +281,6 @@ impl Reading {
     }
 
     /// [`Self::number`], or `None` if nothing was measured. Such a run must rank as the worst, and not as zero.
-    #[doc(hidden)]
     #[must_use]
     pub fn sample(self, measure: Measure) -> Option<f64> {
         (!self.is_missing).then(|| self.number(measure))

@@ -4,7 +4,6 @@ use uwasa_sim_scenario::Nanos;
 
 /// What one group of `Servers::remote` experienced in one run.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Route {
     /// Requests that ended before the run did.
     pub requests: u64,
@@ -19,10 +18,8 @@ pub struct Route {
     /// The longest time from the end of a cut to the next answer of a client whose requests had failed.
     pub recovery: Option<Nanos>,
     /// A client had no answer yet when it stopped or the run ended, so `outage` is a lower bound.
-    #[doc(hidden)]
     pub is_unresolved: bool,
     /// That was so although a cut had ended since its first failure, so `recovery` leaves out the worst case.
-    #[doc(hidden)]
     pub never_recovered: bool,
     /// The periods in which any client had an outage, in order.
     pub(crate) periods: Vec<(Nanos, Nanos)>,

@@ -8,7 +8,6 @@ pub use crate::fact::operation::{Act, End, Operation};
 /// The recorded story of servers and their clients. Servers are the first hosts of the run, each under its number there.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ServerHistory {
     /// How many hosts can run a server. [`ServerHistory::voters`] says which of them vote.
     pub count: u32,
@@ -42,7 +41,6 @@ pub struct ServerHistory {
 
 /// A change at a host, or in what the catalog says about it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Event {
     /// The virtual time.
     pub at: u64,
@@ -55,7 +53,6 @@ pub struct Event {
 /// What an [`Event`] changes. Services are positions in [`ServerHistory::services`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Change {
     /// The power or the agent of the host, in words that follow its name.
     Host(String),
@@ -87,7 +84,6 @@ pub enum Change {
 /// The status of a health check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Status {
     /// Passing.
     Passing,
@@ -125,7 +121,6 @@ pub enum State {
 
 /// What a server was for a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Role {
     /// Which server.
     pub server: u32,
@@ -142,7 +137,6 @@ pub struct Role {
 
 /// A server asks others for their votes. The same question with the same answers again and again is one election.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Election {
     /// Who asks.
     pub server: u32,
@@ -190,7 +184,6 @@ pub enum Ballot {
 
 /// A period in which a server's messages to some others were dropped.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Cut {
     /// The sender.
     pub server: u32,

@@ -8,7 +8,6 @@ use super::servers::ServerHistory;
 
 /// What one run with servers measured beside its [`SeedResult`](super::SeedResult).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-#[non_exhaustive]
 pub struct Writes {
     /// Writes that were acknowledged.
     pub acknowledged: u64,
@@ -23,7 +22,6 @@ pub struct Writes {
     pub again: Vec<Option<Nanos>>,
     /// What the clients in each zone experienced.
     pub impact: Impact,
-    #[doc(hidden)]
     pub latencies: Latencies,
     /// The history of its servers, if one was recorded.
     pub history: Option<ServerHistory>,

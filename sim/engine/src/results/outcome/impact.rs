@@ -12,7 +12,6 @@ use crate::results::metrics::impact::{HolderStop, LostLock, Reading, SessionCaus
 
 /// What the clients in one zone experienced, over seeds.
 #[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
 pub struct ZoneFigures {
     /// The name of the region.
     pub name: String,

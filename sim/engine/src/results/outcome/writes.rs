@@ -13,7 +13,6 @@ use crate::results::metrics::{SeedResult, Verdict, Writes};
 
 /// The metrics of servers and their clients, over seeds.
 #[derive(Clone, PartialEq, Debug, Serialize)]
-#[non_exhaustive]
 pub struct WriteFigures {
     /// How long after the loss of a leader a write of any client was acknowledged again, in seconds over all losses of all seeds: `seeds`
     /// counts them, and `never` those after which none was.

@@ -78,7 +78,6 @@ const fn word(health: Option<Health>) -> &'static str {
         Some(Health::Passing) => "passing",
         Some(Health::Warning) => "warning",
         Some(Health::Critical) => "critical",
-        Some(_) => unreachable!(),
     }
 }
 

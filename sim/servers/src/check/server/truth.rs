@@ -240,7 +240,6 @@ impl Truth {
             Watched::Key(key) => format!("key {}", self.plan.keys[key as usize]),
             Watched::Prefix(key) => format!("prefix {}", self.plan.keys[key as usize]),
             Watched::Service(it) => format!("service {}", self.plan.services[it as usize].name),
-            other => unreachable!("{other:?} is not simulated"),
         }
     }
 

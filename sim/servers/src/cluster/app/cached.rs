@@ -9,7 +9,7 @@ use uwasa_sim_scenario::{Nanos, Servers};
 
 use super::super::SECOND;
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the enum is non-exhaustive")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only reads of the API and of DNS are cached")]
 pub(in super::super) fn policy(request: &RpcRequest, plan: &Servers) -> Option<CachePolicy> {
     match request {
         RpcRequest::As(_, request) => policy(request, plan),

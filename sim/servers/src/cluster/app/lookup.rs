@@ -24,7 +24,6 @@ pub(super) fn program(group: usize, it: &Lookups, turn: usize) -> Box<dyn Progra
         LookupKind::Dns | LookupKind::Health => {
             Box::new(Resolver { group, asked: None, cache: BTreeMap::new() })
         }
-        other => unreachable!("{other:?} is not simulated"),
     }
 }
 
@@ -189,7 +188,6 @@ impl Program for Watcher {
             Watched::Key(key) => format!("{}?raw&", io.kv(key)),
             Watched::Prefix(key) => format!("{}?recurse&", io.kv(key)),
             Watched::Service(service) => format!("{}?", health_path(service, io)),
-            other => unreachable!("{other:?} is not simulated"),
         };
         let target = format!("{path}index={index}&wait={wait}ns{}", mode_parameter(group.mode));
         // A server adds up to a sixteenth to the wait.
@@ -224,7 +222,6 @@ impl Program for Watcher {
                         .insert(service, (Version::new(answer.index, content), passing));
                     content
                 }
-                other => unreachable!("{other:?} is not simulated"),
             };
             Ok(Version::new(answer.index, content))
         });

@@ -74,7 +74,6 @@ fn read(
             let (addresses, _) = found.ok_or_else(|| CallResult::Error("SERVFAIL".into()))?;
             Ok((addresses.into_iter().map(datacenter_at).collect(), None))
         }
-        other => unreachable!("{other:?} is not simulated"),
     }
 }
 
@@ -113,7 +112,6 @@ impl Program for RemoteClient {
                     group.timeout,
                 );
             }
-            (other, _) => unreachable!("{other:?} is not simulated"),
         };
         self.asked = Some(asked);
         io.send(Slot::Main, request, group.timeout);

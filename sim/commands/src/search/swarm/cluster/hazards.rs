@@ -167,7 +167,6 @@ fn aimed(dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
             draft.work(at, [("backup", "hourly".into())]);
             draft.work(cause, [("restore", "hourly".into())]);
         }
-        other => unreachable!("nothing causes {other:?}"),
     }
     burst("put", 400 * MILLISECOND, (at, at + 5 * SECOND), size, draft);
     burst("read", 200 * MILLISECOND, (at, at + 5 * SECOND), size, draft);

@@ -63,7 +63,6 @@ impl State {
                 Health::Warning
             }
             Health::Passing | Health::Critical => self.status,
-            other => unreachable!("{other:?} is not simulated"),
         };
         self.set(status, now);
         self.schedule(now);

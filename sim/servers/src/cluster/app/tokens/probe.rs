@@ -74,7 +74,7 @@ pub(super) fn refusal(response: &http::Response) -> Option<Verdict> {
         Denied::Permission(why) if why.starts_with("the token cannot be checked") => {
             Some(Verdict::Unchecked)
         }
-        Denied::Permission(_) | _ => None,
+        Denied::Permission(_) => None,
     }
 }
 
@@ -195,7 +195,7 @@ fn serve(local: &mut Local, request: &str, caller: &Authorizer, io: &Io<'_>) -> 
             .need(NODE)
             .check(caller)
             .map_or_else(Into::into, |()| http::Response::empty(200)),
-        Parsed::Response(_) | Parsed::Servers(_) | _ => {
+        Parsed::Response(_) | Parsed::Servers(_) => {
             unreachable!("the agent does not serve {request}")
         }
     }
