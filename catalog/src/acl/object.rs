@@ -126,15 +126,6 @@ pub enum Kind {
 }
 
 impl Object {
-    pub(crate) fn has_templates(&self) -> bool {
-        match self {
-            Self::Policy(_) => false,
-            Self::Role(Role { grants, .. }) | Self::Token(Token { grants, .. }) => {
-                !grants.templates.is_empty()
-            }
-        }
-    }
-
     pub(crate) const fn key(&self) -> (Kind, Uuid) {
         match self {
             Self::Policy(policy) => (Kind::Policy, policy.id),

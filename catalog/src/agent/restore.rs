@@ -7,13 +7,9 @@ use thiserror::Error;
 use uuid::Uuid;
 
 use super::io::ClusterError;
-use crate::entry::Change;
 use crate::rpc::{BackupCall, RpcRequest};
 use crate::store::Snapshot;
 use crate::store::restore::Step;
-
-/// Largest state that goes through the log as one entry, which is all that servers without steps can take.
-const WHOLE_BYTES_MAX: u64 = 32 << 20;
 
 /// Why a restore has failed.
 #[derive(Debug, Error)]
@@ -22,18 +18,9 @@ pub enum RestoreError {
     /// The driver could not read the backup to its end.
     #[error("the backup is damaged")]
     Damaged,
-    /// Some server is too old for a backup of this size or content.
-    #[error("a backup of more than {} MiB, or with Kind, Proxy or Connect in a service, can only be restored when all servers run this version: upgrade them first", WHOLE_BYTES_MAX >> 20)]
-    Outdated,
     /// A request to the servers has failed.
     #[error(transparent)]
-    Cluster(ClusterError),
-}
-
-impl From<ClusterError> for RestoreError {
-    fn from(error: ClusterError) -> Self {
-        if error.is_outdated() { Self::Outdated } else { Self::Cluster(error) }
-    }
+    Cluster(#[from] ClusterError),
 }
 
 /// What the driver of a restore does next.
@@ -57,9 +44,6 @@ pub(super) enum State {
     Staging(u64),
     Committing,
     Aborting(RestoreError),
-    /// The servers know no steps, so the chunks are joined into one entry.
-    Joining(Box<Snapshot>),
-    Applying,
 }
 
 /// One restore. It begins with [`Next::Read`].
@@ -95,20 +79,11 @@ impl Restore {
     /// Takes the next chunk of a backup whose state has `bytes` in all.
     pub fn on_chunk(&mut self, chunk: Snapshot, bytes: u64) -> Next {
         self.bytes = bytes;
-        match &mut self.state {
-            State::Staging(count) => {
-                let number = *count;
-                self.stage(number, &chunk)
+        match self.state {
+            State::Staging(number) => self.stage(number, &chunk),
+            State::New | State::Beginning(_) | State::Committing | State::Aborting(_) => {
+                self.send(Step::Begin(self.id), State::Beginning(Box::new(chunk)))
             }
-            State::Joining(whole) => {
-                whole.join(chunk);
-                Next::Read
-            }
-            State::New
-            | State::Beginning(_)
-            | State::Committing
-            | State::Aborting(_)
-            | State::Applying => self.send(Step::Begin(self.id), State::Beginning(Box::new(chunk))),
         }
     }
 
@@ -119,16 +94,9 @@ impl Restore {
                 self.send(Step::Commit(self.id, count), State::Committing)
             }
             State::Staging(_) => self.abort(RestoreError::Damaged),
-            State::Joining(whole) if is_intact => {
-                self.state = State::Applying;
-                Next::Submit(Box::new(RpcRequest::Apply(Change::Restore(whole.encode().into()))))
+            State::New | State::Beginning(_) | State::Committing | State::Aborting(_) => {
+                Next::Done(Err(RestoreError::Damaged))
             }
-            State::New
-            | State::Beginning(_)
-            | State::Committing
-            | State::Aborting(_)
-            | State::Joining(_)
-            | State::Applying => Next::Done(Err(RestoreError::Damaged)),
         }
     }
 
@@ -136,14 +104,6 @@ impl Restore {
     pub fn on_outcome(&mut self, outcome: Result<(), ClusterError>) -> Next {
         match (std::mem::take(&mut self.state), outcome) {
             (State::Beginning(first), Ok(())) => self.stage(0, &first),
-            (State::Beginning(first), Err(error))
-                if error.is_outdated()
-                    && self.bytes <= WHOLE_BYTES_MAX
-                    && self.datacenter.is_empty() =>
-            {
-                self.state = State::Joining(first);
-                Next::Read
-            }
             (State::Staging(count), Ok(())) => {
                 self.state = State::Staging(count);
                 Next::Read
@@ -175,17 +135,16 @@ impl Restore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::server::Failed;
     use crate::store::Store;
 
     /// Restores a backup of two chunks. Request number `fails` gets `error`. Returns the requests and the result.
-    fn run(bytes: u64, is_intact: bool, fails: usize, error: fn() -> ClusterError) -> String {
+    fn run(is_intact: bool, fails: usize, error: fn() -> ClusterError) -> String {
         let (mut restore, mut chunks) = (Restore::new(Uuid::nil()), 0..2);
         let (mut next, mut log) = (Next::Read, Vec::new());
         loop {
             next = match next {
                 Next::Read if chunks.next().is_some() => {
-                    restore.on_chunk(Snapshot::of(&Store::default()), bytes)
+                    restore.on_chunk(Snapshot::of(&Store::default()), 1)
                 }
                 Next::Read => restore.on_end(is_intact),
                 Next::Submit(request) => {
@@ -196,7 +155,7 @@ mod tests {
                             Step::Commit(_, count) => format!("commit {count}"),
                             Step::Abort(_) => "abort".to_owned(),
                         },
-                        _ => "whole".to_owned(),
+                        other => panic!("{other:?}"),
                     });
                     restore.on_outcome(if log.len() == fails { Err(error()) } else { Ok(()) })
                 }
@@ -208,17 +167,9 @@ mod tests {
     #[test]
     fn only_an_intact_backup_is_committed() {
         let lost = || ClusterError::NoLeader;
-        assert_eq!(run(1, true, 0, lost), "begin, chunk 0, chunk 1, commit 2: Ok(())");
-        assert_eq!(run(1, false, 0, lost), "begin, chunk 0, chunk 1, abort: Err(Damaged)");
-        assert_eq!(run(1, true, 1, lost), "begin: Err(Cluster(NoLeader))");
-        assert_eq!(run(1, true, 2, lost), "begin, chunk 0, abort: Err(Cluster(NoLeader))");
-    }
-
-    #[test]
-    fn older_servers_get_a_small_backup_as_one_entry() {
-        let outdated = || Failed::Outdated.into();
-        assert_eq!(run(WHOLE_BYTES_MAX, true, 1, outdated), "begin, whole: Ok(())");
-        assert_eq!(run(WHOLE_BYTES_MAX, false, 1, outdated), "begin: Err(Damaged)");
-        assert_eq!(run(WHOLE_BYTES_MAX + 1, true, 1, outdated), "begin: Err(Outdated)");
+        assert_eq!(run(true, 0, lost), "begin, chunk 0, chunk 1, commit 2: Ok(())");
+        assert_eq!(run(false, 0, lost), "begin, chunk 0, chunk 1, abort: Err(Damaged)");
+        assert_eq!(run(true, 1, lost), "begin: Err(Cluster(NoLeader))");
+        assert_eq!(run(true, 2, lost), "begin, chunk 0, abort: Err(Cluster(NoLeader))");
     }
 }

@@ -290,34 +290,6 @@ impl Request {
         }
     }
 
-    /// The lowest protocol level of a server that understands it.
-    pub(crate) fn level(&self) -> u32 {
-        match &self.operation {
-            Operation::Acl(write) if write.login().is_some() => crate::entry::LOGIN_LEVEL,
-            Operation::Read(Read { query: Query::Acl(read), .. }) if read.is_about_logins() => {
-                crate::entry::LOGIN_LEVEL
-            }
-            Operation::Acl(write) if write.0.has_templates() => 8,
-            Operation::Read(Read { query: Query::Acl(read), .. })
-                if matches!(**read, AclRead::Templates(_)) =>
-            {
-                8
-            }
-            _ if self.expanded_token().is_some() => 6,
-            _ if self.is_about_acls() => 4,
-            Operation::Write(write) => write.level(),
-            Operation::Read(Read { query: Query::Transaction(steps), .. }) => txn::level(steps),
-            Operation::Operator(Operator::Verify) => 6,
-            Operation::Read(Read { query: Query::Delta(_), .. })
-            | Operation::Operator(Operator::Load) => 7,
-            Operation::Read(Read { query: Query::CaRoots, .. }) => crate::entry::CA_LEVEL,
-            Operation::Read(Read { query: Query::Usage, .. })
-            | Operation::Operator(Operator::State) => 5,
-            Operation::Read(Read { query: Query::Summary(_), .. }) | Operation::Changes => 3,
-            _ => 2,
-        }
-    }
-
     /// Which server can answer it.
     #[must_use]
     pub fn placement(&self) -> Placement {

@@ -36,8 +36,6 @@ pub enum Operator {
     Transfer(Option<String>),
     /// The autopilot configuration.
     Autopilot,
-    /// An older agent's request to change the autopilot configuration. It lacks the new one, and is refused.
-    SetAutopilot,
     /// The health of all servers.
     Health,
     /// The same in the form of later versions of Consul.
@@ -110,7 +108,6 @@ impl Operator {
             | Self::RemoveByAddress(_)
             | Self::Transfer(_)
             | Self::Autopilot
-            | Self::SetAutopilot
             | Self::Health
             | Self::Verify
             | Self::State => Placement::Leader,
@@ -129,10 +126,7 @@ impl Operator {
             | Self::Ready
             | Self::PreviewClaim
             | Self::State => true,
-            Self::RemoveById(_)
-            | Self::RemoveByAddress(_)
-            | Self::Transfer(_)
-            | Self::SetAutopilot => false,
+            Self::RemoveById(_) | Self::RemoveByAddress(_) | Self::Transfer(_) => false,
         }
     }
 
@@ -148,17 +142,19 @@ impl Operator {
         let report = |value: Value| Ok((None, format.json(&value)));
         let decided = match self {
             Self::Leader => report(json!(cluster.leader_address())),
-            Self::Peers => report(cluster.servers.iter().map(|server| json!(server.address)).collect()),
+            Self::Peers => {
+                report(cluster.servers.iter().map(|server| json!(server.address)).collect())
+            }
             Self::Configuration { .. } => report(cluster.configuration()),
-            Self::RemoveById(id) => cluster.remove("id", id, |server| [&server.peer.node_id, &server.peer.name].contains(&id)),
-            Self::RemoveByAddress(address) => cluster.remove("address", address, |server| server.address == *address),
+            Self::RemoveById(id) => cluster
+                .remove("id", id, |server| [&server.peer.node_id, &server.peer.name].contains(&id)),
+            Self::RemoveByAddress(address) => {
+                cluster.remove("address", address, |server| server.address == *address)
+            }
             Self::Transfer(id) => cluster
                 .transfer(id.as_deref())
                 .map(|ask| (Some(ask), format.json(&json!({"Success": true})))),
             Self::Autopilot => report(cluster.autopilot_config()),
-            Self::SetAutopilot => Err(Error::Failed(
-                "this agent is too old to set the autopilot configuration: upgrade it, or ask a server".to_owned(),
-            )),
             Self::Health => Ok((None, cluster.health_report(version, timestamp, format))),
             Self::Verify => Ok((None, cluster.verdict_report(format))),
             Self::Load => Err(Error::Invalid("only an agent reports its load".to_owned())),

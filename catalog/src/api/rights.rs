@@ -119,11 +119,9 @@ impl Operator {
             | Self::State
             | Self::PreviewClaim
             | Self::Load => Some(Access::Read),
-            Self::RemoveById(_)
-            | Self::RemoveByAddress(_)
-            | Self::Transfer(_)
-            | Self::Verify
-            | Self::SetAutopilot => Some(Access::Write),
+            Self::RemoveById(_) | Self::RemoveByAddress(_) | Self::Transfer(_) | Self::Verify => {
+                Some(Access::Write)
+            }
         }
     }
 }

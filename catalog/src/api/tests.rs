@@ -98,7 +98,7 @@ fn a_server_applies_its_own_limits() {
     }
 }
 
-/// Servers of protocol level 2 must keep understanding these.
+/// Servers of earlier releases must keep understanding these.
 #[test]
 fn requests_and_replies_keep_their_wire_format() {
     let selection = json!({"tags": ["v1"], "near": "a", "filter": "Node.Node == a"});

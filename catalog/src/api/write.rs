@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{
     Body, Error, Format, Reply, RequestContext, Step, check_query, check_ttl, if_set, spelling, txn,
 };
-use crate::acl::{Authorizer, Denied};
+use crate::acl::Authorizer;
 use crate::entry::{
     AutopilotConfig, CaChange, Change, CheckDefinition, Coordinate, Deregistration, Details,
     KeyChange, Listeners, NodeWrite, PreparedQuery, QueryOptions, Registration, Session,
@@ -138,17 +138,6 @@ impl Mutation {
 }
 
 impl Write {
-    /// The lowest protocol level of a server that understands it.
-    pub(super) fn level(&self) -> u32 {
-        match &*self.0 {
-            Mutation::Transaction(steps) => txn::level(steps),
-            Mutation::RegisterListeners(.., listeners) => listeners.level(),
-            Mutation::SetAutopilot(..) => 5,
-            Mutation::Ca(_) => crate::entry::CA_LEVEL,
-            _ => 2,
-        }
-    }
-
     pub(super) fn validate(
         &self,
         body_bytes: usize,
@@ -283,10 +272,7 @@ impl Pending {
     #[must_use]
     pub fn reply(self, applied: Applied, format: Format<'_>) -> Reply {
         let result = match (self.0, applied) {
-            // The released `Applied` has no variant for a denial, so library users pass it as text.
-            (_, Applied::Change(Err(ApplyError::Other(text)))) => {
-                Err(Denied::recognize(&text).map_or(Error::Failed(text), Error::from))
-            }
+            (_, Applied::Change(Err(ApplyError::Denied(denied)))) => Err(denied.into()),
             (_, Applied::Change(Err(error))) => Err(Error::Failed(error.to_string())),
             (Success::Empty | Success::Updated, Applied::Change(Ok(_))) => Ok(Body::Empty),
             (Success::Condition, Applied::Change(Ok(done))) => Ok(format.json(&done)),

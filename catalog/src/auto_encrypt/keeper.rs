@@ -7,7 +7,7 @@ use crate::entry::{Ca, CaChange};
 use crate::rpc::{Credential, RpcRequest};
 use crate::server::View;
 
-/// A creation fails throughout a rolling upgrade.
+/// The pause after a creation has failed.
 const RETRY_INTERVAL: u64 = 2 * SECOND;
 
 /// The schedule by which the leader creates a CA while there is none.

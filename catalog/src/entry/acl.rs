@@ -11,8 +11,6 @@ use crate::acl::{
 
 /// The first byte of a log entry that holds an [`AclCommand`].
 pub(crate) const ACL_TAG: u8 = 0xf4;
-/// The protocol level from which a server stores auth methods, binding rules, and the auth method of a token.
-pub(crate) const LOGIN_LEVEL: u32 = 9;
 
 /// The caller of a change. Entries before it in the log may have revoked its token, or changed the rows that it touches, so
 /// every server judges the change again when it applies it.
@@ -48,7 +46,6 @@ pub(crate) enum AclChange {
     Initialize(Token),
     /// Removes and writes objects unchecked: for expiry and replication.
     Replace(Vec<(Kind, Uuid)>, Vec<Object>),
-    /// From protocol level 9.
     Login(LoginChange),
 }
 
@@ -68,31 +65,7 @@ pub(crate) enum LoginChange {
     },
 }
 
-impl AclChange {
-    /// Whether it has templated policies, which a server below protocol level 8 would drop.
-    pub(crate) fn has_templates(&self) -> bool {
-        match self {
-            Self::Create(object) | Self::Update(object) => object.has_templates(),
-            Self::Bootstrap(token, _) | Self::Initialize(token) => {
-                !token.grants.templates.is_empty()
-            }
-            Self::Replace(_, objects) => objects.iter().any(Object::has_templates),
-            // A login needs a higher level than templated policies do.
-            Self::Delete(..) | Self::Login(_) => false,
-        }
-    }
-
-    /// Whether a server below protocol level 9 would skip it, or drop a field of it.
-    pub(crate) fn has_logins(&self) -> bool {
-        match self {
-            Self::Login(_) => true,
-            Self::Update(Object::Token(token)) => !token.auth_method.is_empty(),
-            _ => false,
-        }
-    }
-}
-
-/// A change of ACL objects. It may be proposed only when every server knows such entries.
+/// A change of ACL objects.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AclCommand {
     pub(crate) change: AclChange,

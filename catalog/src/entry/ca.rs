@@ -6,9 +6,6 @@ use uuid::Uuid;
 
 use crate::acl::Secret;
 
-/// The protocol level from which a server stores the CA and templated policies.
-pub(crate) const CA_LEVEL: u32 = 8;
-
 /// A self-signed CA.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Ca {

@@ -22,16 +22,15 @@ pub struct Details {
     /// Check definitions, each with its node and check id.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub check_definitions: Vec<(String, String, CheckDefinition)>,
-    /// The caller, if ACLs apply to it. Set only when every server knows this field.
+    /// The caller, if ACLs apply to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) guard: Option<Guard>,
     /// The caller's token, if there is no guard that names it. Only the reader of the history looks at it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) accessor: Option<Uuid>,
-    /// Set only when every server is at protocol level 5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) extensions: Option<Box<Extensions>>,
-    /// The timings of a registration's checks, by check id. They change no row, so older servers may skip them.
+    /// The timings of a registration's checks, by check id.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) timings: Vec<(String, Timing)>,
     /// Asks the leader to enforce the preconditions of an API write. It never reaches the log.
@@ -72,7 +71,7 @@ impl LocalDetails {
     }
 }
 
-/// The details of protocol level 5.
+/// The details that few entries have.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Extensions {
@@ -84,7 +83,7 @@ pub(super) struct Extensions {
     pub(super) or_empty: Vec<usize>,
     /// Replaces the change: sets the autopilot configuration, if its modify index is this one.
     pub(super) autopilot: Option<(AutopilotConfig, Option<u64>)>,
-    /// Replaces the change, from protocol level 8.
+    /// Replaces the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) ca: Option<CaChange>,
 }
@@ -111,21 +110,6 @@ impl Details {
             Some(Guard::Fetched(identity)) => accessor_of(identity),
             None => self.accessor,
         }
-    }
-
-    /// Whether every server must be at protocol level 5.
-    pub(crate) fn is_extended(&self) -> bool {
-        self.extensions.is_some()
-    }
-
-    /// Whether every server must be at [`MESH_LEVEL`](super::MESH_LEVEL).
-    pub(crate) fn has_mesh(&self) -> bool {
-        self.extensions.iter().flat_map(|it| &it.listeners).any(|(.., it)| it.mesh.is_some())
-    }
-
-    /// Whether every server must be at [`CA_LEVEL`](super::CA_LEVEL).
-    pub(crate) fn has_ca(&self) -> bool {
-        self.extensions.iter().any(|it| it.ca.is_some())
     }
 
     /// Whether there are no details.

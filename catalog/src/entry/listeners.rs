@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{MESH_LEVEL, Mesh};
+use super::Mesh;
 
 /// The fields of a service that [`Service`](super::Service) lacks.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -14,7 +14,6 @@ pub struct Listeners {
     /// The default one is also the service's `port`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ports: Vec<NamedPort>,
-    /// Set only when every server is at [`MESH_LEVEL`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) mesh: Option<Box<Mesh>>,
 }
@@ -31,11 +30,6 @@ impl Listeners {
     #[doc(hidden)]
     pub fn is_empty(&self) -> bool {
         self.socket_path.is_empty() && self.ports.is_empty() && self.mesh.is_none()
-    }
-
-    /// The lowest protocol level of a server that stores them.
-    pub(crate) const fn level(&self) -> u32 {
-        if self.mesh.is_some() { MESH_LEVEL } else { 5 }
     }
 
     /// The port with this name, in any case.

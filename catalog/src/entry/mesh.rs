@@ -3,9 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// The protocol level from which servers store a [`Mesh`].
-pub(crate) const MESH_LEVEL: u32 = 6;
-
 /// `Kind`, `Proxy` and `Connect.Native` of a service.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]

@@ -25,8 +25,7 @@ use thiserror::Error;
 use uuid::Uuid;
 
 pub use acl::AclCommand;
-pub(crate) use acl::{ACL_TAG, AclChange, Guard, LOGIN_LEVEL, LoginChange};
-pub(crate) use ca::CA_LEVEL;
+pub(crate) use acl::{ACL_TAG, AclChange, Guard, LoginChange};
 #[doc(hidden)]
 pub use ca::{Ca, CaChange};
 pub use catalog::{
@@ -42,7 +41,7 @@ pub use key::{KeyChange, KeyTest};
 #[doc(hidden)]
 pub use listeners::Listeners;
 pub(crate) use listeners::NamedPort;
-pub(crate) use mesh::{MESH_LEVEL, Mesh};
+pub(crate) use mesh::Mesh;
 pub use meta::check_meta;
 pub use query::{PreparedQuery, QueryOptions};
 pub use servers::{Membership, Peer, ServerChange, ServerId};

@@ -100,7 +100,7 @@ fn links(fields: &mut Fields) -> Links {
             node_name: it.text_or_empty("node_name"),
             datacenter: it.text_or_empty("datacenter"),
         }),
-        templates: Some(fields.inners("templated_policies", template_link)),
+        templates: fields.inners("templated_policies", template_link),
     }
 }
 

@@ -88,10 +88,8 @@ pub struct Local {
     jobs: u64,
     /// `discard_check_output`.
     discards_output: bool,
-    /// A server is too old for the timings of checks, so they are neither sent nor compared.
+    /// Consul's servers do not store the timings of checks, so those are neither sent nor compared.
     pub(crate) omits_timings: bool,
-    /// The same for the mesh fields of services.
-    pub(crate) omits_mesh: bool,
     is_staging: bool,
     staged: Option<Edit>,
     /// The caller of the request that is being handled.
@@ -126,7 +124,6 @@ impl Local {
             jobs: 0,
             discards_output: false,
             omits_timings: false,
-            omits_mesh: false,
             is_staging: false,
             staged: None,
             caller: Caller::default(),

@@ -191,12 +191,11 @@ impl Local {
     /// The listeners that the catalog is to have for a service.
     fn listeners(&self, id: &str) -> Listeners {
         let Some(options) = self.service_options(id) else { return Listeners::default() };
-        Listeners { mesh: options.mesh().filter(|_| !self.omits_mesh), ..options.listeners.clone() }
+        Listeners { mesh: options.mesh(), ..options.listeners.clone() }
     }
 
     fn has_listeners_of(&self, row: &ServiceRow, store: &Store) -> bool {
-        let mut stored = store.services().listeners(row).cloned().unwrap_or_default();
-        stored.mesh.take_if(|_| self.omits_mesh);
+        let stored = store.services().listeners(row).cloned().unwrap_or_default();
         stored == self.listeners(&row.service.id)
     }
 

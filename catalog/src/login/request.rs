@@ -1,4 +1,4 @@
-//! The writes that concern logins. Their serde names are the format of port 8300, from protocol level 9.
+//! The writes that concern logins. Their serde names are the format of port 8300.
 
 use std::collections::BTreeMap;
 

@@ -143,9 +143,8 @@ impl Leader {
     }
 
     fn apply(&mut self, change: AclChange) -> Applied {
-        self.store
-            .change_acls(self.store.index() + 2, 0, AclCommand { change, guard: None })
-            .unwrap()
+        let command = AclCommand { change, guard: None };
+        Applied::Change(self.store.change_acls(self.store.index() + 2, 0, command))
     }
 
     fn write(&mut self, write: &LoginWrite) -> Result<(), Error> {
@@ -559,7 +558,8 @@ fn a_method_survives_a_snapshot_and_takes_its_rules_and_tokens_along_when_it_is_
     assert_eq!(leader.store.acls().token(token.accessor).map(|row| &row.object), Some(&token));
     leader.write(&LoginWrite::DeleteMethod("M".into())).unwrap();
     let acls = leader.store.acls();
-    assert!(acls.logins.is_empty() && acls.all_tokens().count() == 1);
+    assert_eq!((acls.logins.all_methods().count(), acls.logins.rules_of(None).count()), (0, 0));
+    assert_eq!(acls.all_tokens().count(), 1);
     assert_eq!(acls.changed_after(index), (vec![token.accessor], false));
 }
 

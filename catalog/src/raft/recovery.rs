@@ -7,7 +7,6 @@ use thiserror::Error;
 use super::log::{Log, conf_state};
 use super::record::{self, Next};
 use super::{Content, LogId, SPARE_BYTES, wal, wire};
-use crate::acl::Denied;
 use crate::entry::{self, Command, Membership, Peer, ServerId};
 use crate::mutant::{Mutant, Planted};
 use crate::store::{Applied, Snapshot, Store, restore};
@@ -348,21 +347,19 @@ pub(crate) fn apply(
     index: u64,
     decoded: &Content,
     mutant: Planted,
-) -> Option<Result<Applied, Denied>> {
+) -> Option<Applied> {
     if let Content::Entry(bytes) = decoded {
         if let Some((at, step)) = restore::Step::decode(bytes) {
-            return Some(Ok(Applied::Change(
-                store.restore(index, at, step, mutant).map(|()| true),
-            )));
+            return Some(Applied::Change(store.restore(index, at, step, mutant).map(|()| true)));
         }
         if let Some((at, command)) = entry::AclCommand::decode(bytes) {
-            return Some(store.change_acls(index, at, command));
+            return Some(Applied::Change(store.change_acls(index, at, command)));
         }
         if let Ok(command) = entry::decode::<Command>(bytes) {
             store.drop_abandoned_restore(command.at);
-            let applied = store.apply_guarded(index, &command);
+            let applied = store.execute(index, &command);
             if mutant.is(Mutant::TxnWithoutRollback)
-                && let Ok(Applied::Transaction(Err(failed))) = &applied
+                && let Applied::Transaction(Err(failed)) = &applied
                 && let entry::Change::Transaction(steps) = &command.change
             {
                 let change = entry::Change::Transaction(steps[..failed[0].0].to_vec());

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::{ClusterId, GossipMember};
-use crate::acl::Denied;
 use crate::entry::{Change, Membership, Peer, ServerChange, ServerId};
 use crate::store::{Applied, Snapshot, Store};
 
@@ -125,25 +124,6 @@ pub enum Output {
         /// The result.
         result: Result<Answer, Failure>,
     },
-}
-
-/// An [`Output`], or the denial of a committed proposal by ACLs.
-#[derive(Debug)]
-pub(crate) enum Effect {
-    Output(Output),
-    Denied(AskId, Denied),
-}
-
-impl From<Effect> for Output {
-    fn from(effect: Effect) -> Self {
-        match effect {
-            Effect::Output(output) => output,
-            Effect::Denied(id, denied) => {
-                let applied = Applied::Change(Err(denied.into()));
-                Self::Answer { id, result: Ok(Answer::Applied(applied)) }
-            }
-        }
-    }
 }
 
 /// A copy-on-write view of a server's state. It is cheap to take, and can be encoded on another thread.

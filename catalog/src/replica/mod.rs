@@ -28,7 +28,6 @@ use uwasa_core::time::{Instant, duration_nanos};
 pub use autopilot::{GossipMember, Health};
 pub(crate) use frame::STATE_CHECK;
 pub use frame::{ClusterId, vote_in};
-pub(crate) use io::Effect;
 pub use io::{Answer, Ask, AskId, Failure, Input, Output, Settings, SnapshotView};
 pub use status::{Contact, Follower, RaftStatus, Role};
 pub(crate) use verdict::Verdict;
@@ -86,7 +85,7 @@ pub struct Replica {
     received: Option<Snapshot>,
     /// A received snapshot that waits for the WAL write with this token.
     installing: Option<(u64, Snapshot)>,
-    outputs: Vec<Effect>,
+    outputs: Vec<Output>,
     refused: Vec<(ServerId, Refused)>,
     mutant: Planted,
 }
@@ -303,11 +302,6 @@ impl Replica {
 
     /// Takes the outputs produced since the last call.
     pub fn take_outputs(&mut self) -> Vec<Output> {
-        self.take_effects().into_iter().map(Output::from).collect()
-    }
-
-    /// The same with typed denials.
-    pub(crate) fn take_effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.outputs)
     }
 
@@ -421,12 +415,12 @@ impl Replica {
     }
 
     fn answer(&mut self, id: AskId, result: Result<Answer, Failure>) {
-        self.outputs.push(Effect::Output(Output::Answer { id, result }));
+        self.outputs.push(Output::Answer { id, result });
     }
 
     fn send(&mut self, to: ServerId, frame: &Frame) {
         let bytes = frame.encode(self.settings.cluster);
-        self.outputs.push(Effect::Output(Output::Send { to, bytes }));
+        self.outputs.push(Output::Send { to, bytes });
     }
 
     fn receive(&mut self, from: ServerId, bytes: Bytes, now: Instant) {
@@ -513,12 +507,12 @@ impl Replica {
     fn handle_ready(&mut self, ready: Ready, now: Instant) {
         if let Some(snapshot) = self.received.take_if(|_| ready.snapshot.is_some()) {
             let token = ready.save.as_ref().and_then(|save| save.token).unwrap_or(0);
-            self.outputs.push(Effect::Output(Output::Replace(Box::new(snapshot.clone()))));
+            self.outputs.push(Output::Replace(Box::new(snapshot.clone())));
             self.installing = Some((token, snapshot));
         }
         if let Some(save) = ready.save {
             let (token, first, records) = (save.token, save.first, save.records);
-            self.outputs.push(Effect::Output(Output::Store { token, first, records }));
+            self.outputs.push(Output::Store { token, first, records });
         }
         for (to, bytes) in ready.messages {
             self.send(to, &Frame::Message(bytes));
@@ -570,8 +564,7 @@ impl Replica {
         let result = match applied {
             // Another leader has overwritten the proposal.
             _ if term != log_id.term => Err(Failure::NotLeader(None)),
-            Some(Ok(applied)) => Ok(Answer::Applied(applied)),
-            Some(Err(denied)) => return self.outputs.push(Effect::Denied(id, denied)),
+            Some(applied) => Ok(Answer::Applied(applied)),
             None => Ok(Answer::Done),
         };
         self.answer(id, result);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{ACL_LEVEL, Credential, ResolveCall};
+use super::{Credential, ResolveCall};
 use crate::acl::{Identity, Secret};
 use crate::api::{self, Body};
 use crate::dns;
@@ -20,21 +20,22 @@ use crate::store::restore::Step;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RpcRequest {
-    /// A request of the HTTP API; answered by [`RpcResponse::Api`]. Sent only to servers of protocol level 2.
+    /// A request of the HTTP API; answered by [`RpcResponse::Api`].
     Api(api::Request),
-    /// The same for older servers and from older agents; answered by [`RpcResponse::Http`].
+    /// The same as raw HTTP; answered by [`RpcResponse::Http`]. This release never sends it, but a leaving server of 0.1.6 or 0.1.7
+    /// reads the Raft configuration with it.
     Http(Tunnelled),
     /// A change that originates in an agent, such as an anti-entropy registration.
     #[serde(rename = "Tell")]
     Apply(Change),
-    /// The same for a registration with details. Sent only to servers of protocol level 5.
+    /// The same for a registration with details.
     Sync(Change, Box<LocalDetails>),
     /// Fetches the catalog entries of these nodes.
     Nodes(Vec<String>),
     /// A DNS query.
     #[serde(rename = "Name")]
     Dns(DnsQuestion),
-    /// A step of a backup or restore. Sent only to servers that announce support in their greeting.
+    /// A step of a backup or restore.
     Backup(BackupCall),
     /// The same for the servers of the datacenter of this name.
     RemoteBackup(String, BackupCall),
@@ -102,19 +103,6 @@ impl RpcRequest {
             Self::Backup(call)
         } else {
             Self::RemoteBackup(datacenter.to_owned(), call)
-        }
-    }
-
-    /// The lowest protocol level of a server that understands it.
-    pub(crate) fn level(&self) -> u32 {
-        match self {
-            Self::Http(_) | Self::Apply(_) | Self::Nodes(_) | Self::Dns(_) => 0,
-            Self::Backup(_) => 1,
-            Self::Api(request) => request.level(),
-            Self::RemoteBackup(..) | Self::Gossip(_) | Self::Datacenters => 3,
-            Self::Resolve(_) | Self::Acl(_) => ACL_LEVEL,
-            Self::Sync(_, details) => details.listeners.level(),
-            Self::As(_, request) => request.level(),
         }
     }
 
@@ -315,7 +303,7 @@ pub enum RpcResponse {
     },
     /// The next chunk of a backup; an empty chunk ends it.
     Chunk(Result<Bytes, String>),
-    /// A server's version is too old for this call. The call had no effect.
+    /// The server does not support this call: see [`Failed::Outdated`](crate::server::Failed::Outdated).
     Outdated,
     /// The result of a [`GossipCall`], encrypted as the call was.
     Gossip(Bytes),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use uwasa_core::text::shown;
 
 use crate::acl::DefaultPolicy;
 use crate::entry::ServerId;
@@ -10,10 +11,10 @@ use crate::replica::ClusterId;
 use crate::replica::bootstrap::Succession;
 use crate::store::restore::Origin;
 
-/// What this version adds to the protocol: see [`Hello::level`].
-pub const LEVEL: u32 = uwasa_server_types::LEVEL;
-/// The level from which a server knows ACLs.
-pub(crate) const ACL_LEVEL: u32 = 4;
+/// The protocol level of this release: see [`Hello::level`].
+pub const LEVEL: u32 = 9;
+/// The lowest level of a peer with which this release works. It is the level of 0.1.6 and 0.1.7.
+const LEVEL_MIN: u32 = 9;
 
 /// The sender's identity.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -29,14 +30,11 @@ pub struct Hello {
     pub cluster: Option<ClusterId>,
     /// The sender's `bootstrap_expect`.
     pub expect: usize,
-    /// The protocol extensions that the sender supports. 1: chunked backups and restores, and
-    /// [`Message::Leaderless`](super::Message::Leaderless). 2: typed API requests. 3: requests for other datacenters.
-    /// 4: ACLs. 5: the autopilot configuration, named ports, socket paths, check timings, `get-or-empty`.
-    /// 6: the state check, the mesh fields of services, expanded tokens. 7: subscriptions, the load report.
-    /// 8: the CA of `auto_encrypt`, templated policies. 9: auth methods, binding rules and logins.
+    /// The sender's protocol level. A release raises it when it adds a message, a log entry or a field of the state that earlier
+    /// releases cannot ignore. The greeting of 0.1.1 has no level.
     #[serde(default)]
     pub level: u32,
-    /// The sender's datacenter; empty below level 3.
+    /// The sender's datacenter.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub datacenter: String,
     /// The sender's default policy; `None` if it has ACLs off.
@@ -48,7 +46,7 @@ pub struct Hello {
     /// The other clusters in the sender's gossip pool, each with the name of one of its servers.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) other_clusters: BTreeMap<ClusterId, String>,
-    /// What 0.1.4 has in place of `successions`. Its servers follow these whatever their id, so no new one goes here.
+    /// The former clusters that 0.1.4 has stored in the sender's data directory. Later changes are in `successions`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) predecessors: BTreeMap<ClusterId, u64>,
     /// Why the sender takes no part in Raft, and what an operator can do.
@@ -83,6 +81,20 @@ pub struct Hello {
 }
 
 impl Hello {
+    /// Why this release opens no connection with the sender; `None` if it does. Both agents log the text.
+    ///
+    /// A server of a lower level would skip the log entries that it does not know, and its state would diverge.
+    #[must_use]
+    pub fn refusal(&self) -> Option<String> {
+        (self.level < LEVEL_MIN).then(|| {
+            format!(
+                "agent {} runs a release before 0.1.6, which cannot work with 0.2.0 or later: upgrade all agents to 0.1.7 first. \
+                 See docs/consul/upgrade.md",
+                shown(&self.name, "")
+            )
+        })
+    }
+
     /// Whether the sender's cluster has no data, and refuses requests until a backup of Consul is restored.
     #[doc(hidden)]
     #[must_use]
@@ -121,29 +133,9 @@ impl Hello {
         self.cluster.zip(cluster).is_some_and(|(its, own)| its != own)
     }
 
-    /// Whether the sender belongs to another datacenter than `own`. Agents below level 3 call only their own.
+    /// Whether the sender belongs to another datacenter than `own`.
     #[must_use]
     pub fn is_foreign(&self, own: &str) -> bool {
         !self.datacenter.is_empty() && self.datacenter != own
-    }
-
-    /// Whether the sender applies the log entries of a chunked restore.
-    pub(crate) fn streams_backups(&self) -> bool {
-        self.level >= 1
-    }
-
-    /// Whether the sender applies ACL entries, and knows the frames about them.
-    pub(crate) fn knows_acls(&self) -> bool {
-        self.level >= ACL_LEVEL
-    }
-
-    /// Whether the sender applies the extensions of an entry.
-    pub(crate) fn knows_extensions(&self) -> bool {
-        self.level >= 5
-    }
-
-    /// Whether the sender is a client that fails over to another server when this one has no leader.
-    pub(crate) fn can_fail_over(&self) -> bool {
-        self.id == 0 && self.level >= 1
     }
 }

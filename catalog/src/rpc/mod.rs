@@ -13,7 +13,6 @@ pub use acl::{Credential, Invalidation, ResolveCall};
 pub use call::{
     BackupCall, DnsQuestion, GossipCall, RpcRequest, RpcResponse, Staleness, Tunnelled,
 };
-pub(crate) use hello::ACL_LEVEL;
 pub use hello::{Hello, LEVEL};
 pub use message::Message;
 #[doc(hidden)]

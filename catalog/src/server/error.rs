@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-use crate::acl::Denied;
 use crate::replica::Failure;
 use crate::storage::StorageError;
 
@@ -39,13 +38,13 @@ pub enum Failed {
     /// The WAL cannot be written. The request had no effect.
     #[error("nothing was changed: {0}")]
     Disk(Arc<StorageError>),
-    /// Another server's version does not support this kind of entry. The request had no effect.
+    /// The servers do not support the request, which had no effect. A server answers this to a subscription if it serves none. A
+    /// leader of 0.1.6 or 0.1.7 also answers it to some writes while a server has not greeted it.
     #[error("not all servers run this version")]
     Outdated,
     /// The server of this name does not take part in ACLs. The request had no effect.
     #[error(
-        "ACLs cannot be enforced: server {0} runs a version without them, has them off, or is down: \
-         upgrade it and set acl.enabled, or remove it"
+        "ACLs cannot be enforced: server {0} has them off: set acl.enabled on it, or remove it"
     )]
     LacksAcls(String),
     /// The target of a leadership transfer has not become the leader.
@@ -53,10 +52,6 @@ pub enum Failed {
         "the target has not become the leader: it may be down or behind; see `consul operator autopilot state`"
     )]
     NotTransferred,
-    /// The entry was committed, but its caller had lost the right to it. The request had no effect.
-    #[doc(hidden)]
-    #[error(transparent)]
-    Denied(Denied),
     /// The state would outgrow the leader's memory. The request had no effect.
     #[doc(hidden)]
     #[error(

@@ -50,18 +50,7 @@ impl Server {
         } else {
             "stop the one that is retired, or else keep the gossip of the two apart"
         };
-        let has_steps = self.replica().is_some_and(|replica| replica.store().has_restore_steps());
-        let is_outdated = has_steps && !hello.streams_backups();
-        let lacks_acls =
-            !hello.knows_acls() && self.replica().is_some_and(|it| it.store().has_acls());
-        let is_new = self.roster.meet(hello);
-        if is_new && lacks_acls {
-            tracing::error!(target: "agent", "server {name} runs a version without ACLs, and gets no entries: upgrade it");
-        }
-        if is_new && is_outdated {
-            tracing::warn!(target: "agent", "server {name} runs a version that cannot follow since a backup was restored, and gets no entries: upgrade it");
-        }
-        if is_new && is_stranger {
+        if self.roster.meet(hello) && is_stranger {
             tracing::warn!(target: "agent", "server {name} belongs to another cluster, and is not heard: {advice}. See docs/consul/two-clusters.md");
         }
     }

@@ -18,7 +18,7 @@ use crate::rpc::Hello;
 use crate::storage::history::Retention;
 use crate::storage::{Compaction, Done, Job};
 use crate::store::restore::Step;
-use crate::store::{Snapshot, Store, Watched};
+use crate::store::{Store, Watched};
 
 /// The settings of a server.
 #[derive(Clone, Debug)]
@@ -118,19 +118,6 @@ pub enum Request {
 impl Request {
     pub(super) fn is_read(&self) -> bool {
         matches!(self, Self::Ask(Ask::Read) | Self::ReadIndex | Self::Verify)
-    }
-
-    /// Whether a server without ACLs would apply it otherwise.
-    pub(super) fn needs_acls(&self) -> bool {
-        match self {
-            Self::Propose(Change::Restore(rows), _) | Self::Restore(Step::Chunk(_, _, rows))
-                if Snapshot::decode(rows).is_ok_and(|rows| rows.has_acls()) =>
-            {
-                true
-            }
-            Self::Propose(_, details) => details.guard.is_some(),
-            _ => matches!(self, Self::Acl(_)),
-        }
     }
 }
 

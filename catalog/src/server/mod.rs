@@ -11,7 +11,6 @@ mod error;
 mod greeting;
 mod invariants;
 mod io;
-mod levels;
 mod markers;
 mod moved;
 mod pruning;
@@ -43,10 +42,9 @@ use crate::entry::{Change, Command, Details, ServerId};
 use crate::mutant::Mutant;
 use crate::raft::RecoveredState;
 use crate::replica::bootstrap::{Bootstrap, Owner, Succession};
-use crate::replica::{self, Answer, Ask, AskId, ClusterId, Effect, Replica};
+use crate::replica::{self, Answer, Ask, AskId, ClusterId, Replica};
 use crate::rpc::Hello;
 use crate::storage::{self, Files, Lane};
-use crate::store::restore::Step;
 use bootstrap::log_failure;
 use bootstrap_warning::BootstrapWarning;
 use damaged::Damaged;
@@ -344,7 +342,7 @@ impl Server {
             && let Request::Propose(change, details) = request
         {
             let answer = answer_early(replica, id, change, details, now);
-            self.outputs.push(Output::Answer(id, answer));
+            self.outputs.push(Output::Answer(id, Ok(answer)));
             return;
         }
         if !matches!(request, Request::Verify) {
@@ -372,20 +370,7 @@ impl Server {
         if request.is_read() {
             return None;
         }
-        // From the first ACL entry on, such a server gets no entries at all.
-        let mut servers = replica.servers().all().filter(|_| !replica.store().has_acls());
-        if let Some((_, peer)) = servers.find(|(id, _)| self.roster.knows_acls(*id) != Some(true))
-            && request.needs_acls()
-        {
-            return Some(Failed::LacksAcls(peer.name.clone()));
-        }
-        let is_outdated = matches!(request, Request::Restore(Step::Begin(_)))
-            && replica.servers().all().any(|(id, _)| self.roster.lacks_restore_steps(id));
-        let is_outdated = is_outdated
-            || levels::is_premature(request, replica, &self.roster)
-            || matches!(request, Request::Propose(_, details) if details.is_extended())
-                && replica.servers().all().any(|(id, _)| self.roster.lacks_extensions(id));
-        self.disk.refusal(replica).or(is_outdated.then_some(Failed::Outdated))
+        self.disk.refusal(replica)
     }
 
     /// Handles a Raft frame. A server without a cluster joins the one that the frame names.
@@ -451,21 +436,8 @@ impl Server {
             tracing::debug!(target: "agent", "a message of server {from:x} was thrown away: {}", refused.0);
         }
         let mut answers = Vec::new();
-        for effect in replica.take_effects() {
-            let output = match effect {
-                Effect::Output(output) => output,
-                Effect::Denied(id, denied) => {
-                    answers.push((id, Err(Failed::Denied(denied))));
-                    continue;
-                }
-            };
+        for output in replica.take_outputs() {
             match output {
-                // An older server would skip the restore steps, and its state would diverge.
-                replica::Output::Send { to, .. }
-                    if replica.store().has_restore_steps()
-                        && self.roster.lacks_restore_steps(to) => {}
-                replica::Output::Send { to, .. }
-                    if replica.store().has_acls() && self.roster.knows_acls(to) == Some(false) => {}
                 replica::Output::Send { to, bytes } => self.outputs.push(Output::Raft(to, bytes)),
                 replica::Output::Store { token, first, mut records } => {
                     if self.settings.mutant.is(Mutant::ForgetsVote) && first == 0 {
@@ -501,9 +473,9 @@ fn answer_early(
     change: Change,
     details: Details,
     now: Instant,
-) -> Result<Answer, Failed> {
+) -> Answer {
     let mut store = replica.store().clone();
     let command = Command::new(store.at(), change.clone(), details.clone());
     replica.propose(id, change, details, now);
-    store.apply_guarded(replica.last().index, &command).map(Answer::Applied).map_err(Failed::Denied)
+    Answer::Applied(store.execute(replica.last().index, &command))
 }

@@ -96,7 +96,7 @@ enum Obstacle {
     Leaderless,
     #[error("it looks like a clone, since its node ID, or both its name and its files, are new")]
     LooksCloned,
-    #[error("{0} has a leader, or runs a release before 0.1.5")]
+    #[error("{0} has a leader")]
     NotHalted(String),
     #[error(
         "{0} has committed entries that no moved server has (to keep them, recover from that one instead)"
@@ -279,9 +279,7 @@ impl Server {
             self.announce();
             return Ok(());
         }
-        // A release before 0.1.5 cannot follow into a new cluster.
-        let keeps_cluster = members(&self.roster).any(|it| it.place.is_none())
-            || self.settings.mutant.is(Mutant::OldServersBootAgain);
+        let keeps_cluster = self.settings.mutant.is(Mutant::OldServersBootAgain);
         if is_confirmed
             && (keeps_cluster || moved.has_quorum(self.view.store.index(), &self.roster))
             || moved.needed_since.is_some_and(|since| since + grace <= now)

@@ -52,26 +52,6 @@ impl Roster {
         ours.map(|hello| hello.expect).fold(VOTERS_MIN, usize::max)
     }
 
-    /// Whether a server has announced a version without chunked restores.
-    pub(super) fn lacks_restore_steps(&self, id: ServerId) -> bool {
-        self.ours().any(|hello| hello.id == id && !hello.streams_backups())
-    }
-
-    /// Whether a server has announced a version that would skip the extensions of an entry.
-    pub(super) fn lacks_extensions(&self, id: ServerId) -> bool {
-        self.ours().any(|hello| hello.id == id && !hello.knows_extensions())
-    }
-
-    /// The protocol level of a server; `None` if it has not greeted.
-    pub(super) fn level_of(&self, id: ServerId) -> Option<u32> {
-        self.ours().find(|hello| hello.id == id).map(|hello| hello.level)
-    }
-
-    /// Whether a server knows ACL entries; `None` if it has not greeted.
-    pub(super) fn knows_acls(&self, id: ServerId) -> Option<bool> {
-        self.ours().find(|hello| hello.id == id).map(Hello::knows_acls)
-    }
-
     fn is_alive(&self, name: &str) -> bool {
         self.members.iter().any(|member| member.name == name && member.health == Health::Alive)
     }

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::acl::AclItem;
 use super::{Store, Watched};
 use crate::entry::{Ca, CaChange};
 
@@ -32,12 +31,6 @@ impl Store {
             "ID": id, "Name": "auto_encrypt CA", "RootCert": ca.certificate, "IntermediateCerts": null, "Active": true,
             "PrivateKeyType": "ec", "PrivateKeyBits": ca.key_bits(), "CreateIndex": index, "ModifyIndex": index,
         }]})
-    }
-
-    /// Whether it has had a CA, or has templated policies.
-    pub(crate) fn needs_ca_level(&self) -> bool {
-        self.ca.is_some()
-            || self.acls.iter().any(|it| it.items().iter().any(AclItem::has_templates))
     }
 
     /// Returns whether anything has changed.

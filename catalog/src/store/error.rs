@@ -83,6 +83,9 @@ pub enum ApplyError {
     /// The prepared query's session does not exist.
     #[error("invalid session \"{0}\"")]
     QuerySession(String),
+    /// ACLs refuse the change. An earlier entry in the log may have revoked the caller's right since the proposal.
+    #[error(transparent)]
+    Denied(#[from] Denied),
     /// Any other error, such as an undecodable snapshot or an invalid operation.
     #[error("{0}")]
     Other(String),
@@ -91,13 +94,6 @@ pub enum ApplyError {
 /// A key as text, for error messages.
 fn shown(key: &Bytes) -> String {
     String::from_utf8_lossy(key).into_owned()
-}
-
-/// For display only. Code that acts on a denial gets it as [`Denied`].
-impl From<Denied> for ApplyError {
-    fn from(denied: Denied) -> Self {
-        Self::Other(denied.to_string())
-    }
 }
 
 impl ApplyError {

@@ -44,7 +44,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use crate::acl::{Authorizer, Denied};
+use crate::acl::Authorizer;
 use crate::entry::{Behavior, Command, Entry, KeyChange, Session, StoreCommand, folded};
 
 pub(crate) use acl::{AclRow, Acls, Scope};
@@ -210,19 +210,16 @@ impl Store {
         self.run(index, entry.at, (&entry.change).into(), Authorizer::open())
     }
 
-    /// [`Self::apply`] for an entry with details.
-    pub fn execute(&mut self, index: u64, command: &Command) -> Applied {
-        self.apply_guarded(index, command).unwrap_or_else(|why| Applied::Change(Err(why.into())))
-    }
-
-    /// Applies an entry if its caller still has the right to it.
-    pub(crate) fn apply_guarded(&mut self, index: u64, entry: &Command) -> Result<Applied, Denied> {
+    /// [`Self::apply`] for an entry with details. It is applied only if its caller still has the right to it.
+    pub fn execute(&mut self, index: u64, entry: &Command) -> Applied {
         // A denied entry advances the index too.
         (self.index, self.at) = (index, entry.at);
         let command = StoreCommand::decode(&entry.change, &entry.details);
-        let caller = self.guarded(entry.details.guard.as_ref())?;
-        self.authorize(&command, &caller)?;
-        Ok(self.run(index, entry.at, command, &caller))
+        let caller = self.guarded(entry.details.guard.as_ref());
+        match caller.and_then(|caller| self.authorize(&command, &caller).map(|()| caller)) {
+            Ok(caller) => self.run(index, entry.at, command, &caller),
+            Err(denied) => Applied::Change(Err(denied.into())),
+        }
     }
 
     fn run(

@@ -113,12 +113,6 @@ impl Store {
         self.restores.last.map(|last| last.index)
     }
 
-    /// Whether this state depends on [`Step`]s, which a server that does not know them would skip.
-    #[must_use]
-    pub fn has_restore_steps(&self) -> bool {
-        self.restores.last.is_some() || self.restores.staged.is_some()
-    }
-
     /// Whether a blocking query that knows the index `known` is to be answered. Restored rows keep their indexes, so after a
     /// restore the index of its data may have fallen.
     pub(crate) fn is_newer(&self, index: u64, known: u64) -> bool {

@@ -140,26 +140,6 @@ impl Snapshot {
             .fold(self.index, u64::max)
     }
 
-    /// Whether it has ACL objects.
-    pub(crate) fn has_acls(&self) -> bool {
-        !self.acls.is_empty()
-    }
-
-    /// Whether a service in it has mesh fields.
-    pub(crate) fn has_mesh(&self) -> bool {
-        self.listeners.iter().any(|(_, it)| it.mesh.is_some())
-    }
-
-    /// Whether it has a CA or templated policies.
-    pub(crate) fn needs_ca_level(&self) -> bool {
-        self.ca.is_some() || self.acls.iter().any(AclItem::has_templates)
-    }
-
-    /// Whether it has auth methods, binding rules, or tokens from a login.
-    pub(crate) fn has_logins(&self) -> bool {
-        self.acls.iter().any(AclItem::has_logins)
-    }
-
     /// The empty snapshot from which all servers of a new cluster start.
     #[must_use]
     pub fn bootstrap(servers: Membership) -> Self {

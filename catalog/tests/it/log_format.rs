@@ -61,7 +61,7 @@ fn writes_with_details_keep_their_encoding() {
 }
 
 #[test]
-fn a_denial_in_its_released_form_is_answered_with_403() {
+fn a_denial_at_the_time_of_applying_is_answered_with_403() {
     let raw = Request { method: "PUT", target: "/v1/kv/a", body: "".into() };
     let context = crate::properties::request_context();
     let Parsed::Servers(request) = http::parse(&raw, &context, None, &mut Uuid::nil) else {

@@ -17,6 +17,3 @@ pub use item::Item;
 pub use join::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 pub use mutant::Mutant;
 pub use session::SessionEnd;
-
-/// The protocol level of this version on port 8300.
-pub const LEVEL: u32 = 9;

@@ -10,9 +10,9 @@ use tokio::time::timeout;
 use uwasa_agent::task;
 use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::{ClusterError, LinkId};
-use uwasa_catalog::api::{Body, Error, QueryMeta};
+use uwasa_catalog::api::{Error, QueryMeta};
 use uwasa_catalog::http::Response;
-use uwasa_catalog::rpc::{BackupCall, RpcRequest, RpcResponse, Tunnelled};
+use uwasa_catalog::rpc::{BackupCall, RpcRequest, RpcResponse};
 use uwasa_catalog::store::Store;
 
 use super::archive;
@@ -121,19 +121,6 @@ fn relay(driver: Driver, from: LinkId, id: u64, index: u64) -> Download {
     Download { index, chunks }
 }
 
-/// The archive that an older server has sent in one piece.
-fn from_whole(response: RpcResponse) -> Result<Download, Error> {
-    let unexpected = || Error::Failed(ClusterError::UnexpectedResponse.to_string());
-    let reply = response.into_reply().ok_or_else(unexpected)?;
-    let (Body::Value(archive), Some((index, _))) = (reply.result?, reply.read) else {
-        return Err(unexpected());
-    };
-    let (sender, chunks) = mpsc::channel(2);
-    // The channel has room for both.
-    let _ = [archive, Bytes::new()].map(|chunk| sender.try_send(chunk));
-    Ok(Download { index, chunks })
-}
-
 /// Starts a backup of the leader's state, or of any server's if `stale`. An empty `datacenter` means the own one.
 ///
 /// # Errors
@@ -148,17 +135,13 @@ pub(crate) async fn save(
         let (index, chunks) = super::consul::save(agent, datacenter, stale, token).await?;
         return Ok(Download { index, chunks });
     }
-    let submit = |request| agent.driver.submit(RpcRequest::with_token(request, token));
     let failed = |error| {
         let ClusterError::Denied(denied) = error else { return Error::Failed(error.to_string()) };
         denied.into()
     };
-    let mut result = submit(RpcRequest::backup(datacenter, BackupCall::Open { stale })).await;
-    if datacenter.is_empty() && result.as_ref().is_err_and(ClusterError::is_outdated) {
-        let target = if stale { "/v1/snapshot?stale" } else { "/v1/snapshot" };
-        result = submit(RpcRequest::Http(Tunnelled::get(target, &agent.context))).await;
-    }
-    let response = result.map_err(failed)?;
+    let open = RpcRequest::backup(datacenter, BackupCall::Open { stale });
+    let response =
+        agent.driver.submit(RpcRequest::with_token(open, token)).await.map_err(failed)?;
     if let Some(store) = response.store() {
         return make(agent, Arc::clone(store));
     }
@@ -167,7 +150,11 @@ pub(crate) async fn save(
             Ok(relay(agent.driver.clone(), from, id, index))
         }
         (_, error @ RpcResponse::Done(Err(_))) => Err(failed(ClusterError::of_response(error))),
-        (_, response) => from_whole(response),
+        // `Downloads::open` sends any other error as an HTTP response.
+        (_, response) => Err(response
+            .into_reply()
+            .and_then(|reply| reply.result.err())
+            .unwrap_or_else(|| failed(ClusterError::UnexpectedResponse))),
     }
 }
 

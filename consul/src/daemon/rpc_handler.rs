@@ -90,7 +90,7 @@ fn read_backup(downloads: &Arc<Downloads>, id: u64) -> Served {
     })
 }
 
-/// The response to a call that begins or carries an archive; `None` for any other call.
+/// The response to a call that begins a backup; `None` for any other call.
 fn begin_backup(
     agent: &Arc<RunningAgent>,
     downloads: &Arc<Downloads>,
@@ -98,19 +98,17 @@ fn begin_backup(
     is_forwarded: bool,
 ) -> Option<Served> {
     let request = call.bare();
-    let needs_leader = || is_forwarded && !agent.driver.view().status.leads;
-    let response: Served = if let RpcRequest::Backup(BackupCall::Open { stale })
-    | RpcRequest::RemoteBackup(_, BackupCall::Open { stale }) = *request
-    {
-        let (agent, downloads) = (Arc::clone(agent), Arc::clone(downloads));
-        let (datacenter, token) = (request.datacenter().to_owned(), token_of(call));
-        Box::pin(async move { downloads.open(&agent, &datacenter, stale, &token).await })
-    } else if let RpcRequest::Http(raw) = request {
-        Box::pin(http::tunnelled_backup(agent, raw, token_of(call))?)
-    } else {
+    let (RpcRequest::Backup(BackupCall::Open { stale })
+    | RpcRequest::RemoteBackup(_, BackupCall::Open { stale })) = *request
+    else {
         return None;
     };
-    Some(if needs_leader() { Box::pin(async { RpcResponse::NotLeader }) } else { response })
+    if is_forwarded && !agent.driver.view().status.leads {
+        return Some(Box::pin(async { RpcResponse::NotLeader }));
+    }
+    let (agent, downloads) = (Arc::clone(agent), Arc::clone(downloads));
+    let (datacenter, token) = (request.datacenter().to_owned(), token_of(call));
+    Some(Box::pin(async move { downloads.open(&agent, &datacenter, stale, &token).await }))
 }
 
 async fn serve_gossip(

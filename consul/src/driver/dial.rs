@@ -16,9 +16,6 @@ use super::{Dial, Driver};
 use crate::rpc::{self, frame};
 use crate::tls;
 
-/// The protocol level from which a server holds back large replies on request.
-const PAUSE_LEVEL: u32 = 7;
-
 pub(super) async fn all(driver: Driver, mut dials: mpsc::UnboundedReceiver<Dial>) {
     // Each reason is logged once: a server may be down for days.
     let logged = Arc::new(Mutex::new(BTreeMap::new()));
@@ -107,7 +104,7 @@ async fn run(
         rpc::connect(&settings, addr, foreign).await.inspect_err(failed)?;
     let sent = driver.with(|agent, _| agent.hello_for(link));
     let peer = frame::greet(&mut stream, &sent).await.inspect_err(failed)?;
-    let is_full = (peer.level >= PAUSE_LEVEL).then(|| driver.pool().watch_budget());
+    let is_full = Some(driver.pool().watch_budget());
     driver.handle(Input::Connected { link, sent, peer });
     tokio::select! {
         biased;

@@ -13,7 +13,7 @@ use std::{io, thread};
 
 use uwasa_catalog::agent;
 use uwasa_catalog::replica::{AskId, Follower, Role};
-use uwasa_catalog::server::{Failed, Input, Output, Server, View};
+use uwasa_catalog::server::{Input, Output, Server, View};
 use uwasa_catalog::storage::{Job, Lane};
 use uwasa_catalog::store::{Topic, Watched};
 use uwasa_core::time::Instant;
@@ -245,7 +245,7 @@ impl Runner {
     fn observe(&mut self, output: &Output) -> Option<Arc<View>> {
         if let Output::Answer(id, result) = output
             && let Some(timed) = self.timed.remove(id)
-            && matches!(result, Ok(_) | Err(Failed::Denied(_)))
+            && result.is_ok()
         {
             timed.finish();
         }

@@ -6,35 +6,32 @@ use uwasa_catalog::acl::Secret;
 use uwasa_catalog::agent::{CachePolicy, ClusterError};
 use uwasa_catalog::api::{self, Format, Operation};
 use uwasa_catalog::egress::Refusal;
-use uwasa_catalog::http::{
-    self, AgentRequest, LocalCall, Parsed, Request, RequestContext, Response,
-};
+use uwasa_catalog::http::{self, LocalCall, Parsed, Response};
 use uwasa_catalog::local::Caller;
-use uwasa_catalog::rpc::{RpcRequest, RpcResponse, Tunnelled};
+use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
 
 use super::{Reply, endpoints, metrics};
 use crate::agent::RunningAgent;
 use crate::egress::{Recipient, take_turn};
-use crate::rng;
 
-/// Answers a request of an HTTP client. `raw` is what it was parsed from.
+/// Answers a request of an HTTP client. `target` is its path and query.
 pub(super) async fn answer(
     agent: &RunningAgent,
     parsed: Parsed,
-    raw: (&Request<'_>, &RequestContext),
+    target: &str,
     token: &Secret,
     cache_control: &str,
     recipient: &Recipient,
 ) -> Reply {
     match parsed {
-        Parsed::Response(response) => uwasa_consul_adapter::Error::of_unknown_route(raw.0.target)
+        Parsed::Response(response) => uwasa_consul_adapter::Error::of_unknown_route(target)
             .filter(|_| response.status == 404 && agent.driver.uses_consul())
             .map_or(response, |error| Response::text(501, error.to_string()))
             .into(),
         Parsed::Servers(request) => {
             let policy = CachePolicy::of_http(&request, cache_control)
                 .filter(|_| agent.config.http.use_cache);
-            ask_servers(agent, (request, policy), raw, token, recipient).await.into()
+            ask_servers(agent, (request, policy), token, recipient).await.into()
         }
         // Boxed to keep this future small: thousands of blocking queries may hold one.
         Parsed::Local(call) => Box::pin(answer_local(agent, call, token)).await.into(),
@@ -48,7 +45,6 @@ pub(super) async fn answer(
 async fn ask_servers(
     agent: &RunningAgent,
     (request, policy): (api::Request, Option<CachePolicy>),
-    raw: (&Request<'_>, &RequestContext),
     token: &Secret,
     recipient: &Recipient,
 ) -> Response {
@@ -58,7 +54,7 @@ async fn ask_servers(
         None if matches!(&request.operation, Operation::Read(read) if read.index == 0)
             && !request.is_point_read() =>
         {
-            let answer = Box::pin(submit(agent, (request, policy), raw, token, recipient));
+            let answer = Box::pin(submit(agent, (request, policy), token, recipient));
             // It may wait in the queue of a server, which does not see the caller hang up.
             tokio::select! {
                 biased;
@@ -66,7 +62,7 @@ async fn ask_servers(
                 () = Box::pin(recipient.gone()) => super::refused(Refusal::Expired),
             }
         }
-        None => Box::pin(submit(agent, (request, policy), raw, token, recipient)).await,
+        None => Box::pin(submit(agent, (request, policy), token, recipient)).await,
     }
 }
 
@@ -104,24 +100,16 @@ fn read_at_once(
 async fn submit(
     agent: &RunningAgent,
     (mut request, policy): (api::Request, Option<CachePolicy>),
-    (raw, context): (&Request<'_>, &RequestContext),
     token: &Secret,
     recipient: &Recipient,
 ) -> Response {
     if agent.config.addresses.translate_wan_addrs {
-        request.translate_for.clone_from(&context.datacenter);
+        request.translate_for.clone_from(&agent.context.datacenter);
     }
     let typed = Arc::new(RpcRequest::Api(request));
-    let mut result =
+    let result =
         agent.driver.submit_cached(RpcRequest::with_token(Arc::clone(&typed), token), policy).await;
     let RpcRequest::Api(request) = &*typed else { unreachable!("it was built above") };
-    // A server that knows no typed requests knows no ACLs either.
-    if result.as_ref().is_err_and(ClusterError::is_outdated) && !request.is_about_acls() {
-        result = agent
-            .driver
-            .submit(RpcRequest::with_token(RpcRequest::Http(Tunnelled::new(raw, context)), token))
-            .await;
-    }
     let headers = result.as_ref().map(|it| it.view_headers()).unwrap_or_default();
     let reply = match result {
         Ok(response) => render(request, response, recipient)
@@ -151,23 +139,4 @@ async fn render(
         take_turn().await;
     }
     response.render()
-}
-
-/// Makes or restores a backup in one piece, for an older agent. `None`: the request asks for something else.
-pub(crate) fn tunnelled_backup(
-    agent: &Arc<RunningAgent>,
-    raw: &Tunnelled,
-    token: Secret,
-) -> Option<impl Future<Output = RpcResponse> + Send + use<>> {
-    (raw.target.starts_with("/v1/snapshot") && raw.target.len() <= http::TARGET_BYTES_MAX)
-        .then_some(())?;
-    let Parsed::Agent {
-        request: request @ (AgentRequest::Save { .. } | AgentRequest::Restore(_)),
-        pretty,
-    } = http::parse(&raw.request(), &agent.context, None, &mut rng::id)
-    else {
-        return None;
-    };
-    let agent = Arc::clone(agent);
-    Some(async move { endpoints::run(&agent, request, &token, pretty).await.whole().await.into() })
 }

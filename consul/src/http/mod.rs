@@ -47,7 +47,6 @@ use crate::egress::{self, Recipient};
 use crate::http_client::Fetched;
 use crate::rng;
 use access::{Caller, Presented};
-pub(crate) use dispatch::tunnelled_backup;
 use hangup::{Hold, Holds};
 use head::Head;
 pub(crate) use listener::{listen, serve};
@@ -118,25 +117,11 @@ impl From<Response> for Reply {
 
 impl Reply {
     /// The answer in one piece, for callers that cannot take a stream.
-    async fn whole(self) -> Response {
-        /// Such a caller takes no larger frame.
-        const BYTES_MAX: usize = 1 << 30;
-        let mut download = match self {
-            Self::Whole(response) => return response,
-            Self::Stream(_) => return Response::text(500, "this answer has no end"),
-            Self::Backup(download) => download,
-        };
-        let mut archive = Vec::new();
-        while archive.len() <= BYTES_MAX {
-            match download.next().await {
-                Ok(chunk) if chunk.is_empty() => {
-                    return Response { body: archive.into(), ..download.head() };
-                }
-                Ok(chunk) => archive.extend(chunk),
-                Err(error) => return Response::text(500, error.to_string()),
-            }
+    fn whole(self) -> Response {
+        match self {
+            Self::Whole(response) => response,
+            Self::Stream(_) | Self::Backup(_) => Response::text(500, "this answer is a stream"),
         }
-        Response::text(500, "the backup is too large for this agent: upgrade it, or ask a server")
     }
 }
 
@@ -332,7 +317,7 @@ async fn respond(
         let (cache_control, recipient) =
             (text("cache-control").unwrap_or_default(), &holds.recipient);
         let dispatch =
-            |it| dispatch::answer(agent, it, (&raw, &context), token, cache_control, recipient);
+            |it| dispatch::answer(agent, it, raw.target, token, cache_control, recipient);
         if is_blocking(&parsed) {
             tokio::select! {
                 biased;
@@ -360,17 +345,8 @@ pub(crate) async fn ask(
 ) -> Fetched {
     let request = Request { method, target, body };
     let parsed = http::parse(&request, &agent.context, None, &mut rng::id);
-    let response = dispatch::answer(
-        agent,
-        parsed,
-        (&request, &agent.context),
-        token,
-        "",
-        &own_recipient(agent),
-    )
-    .await
-    .whole()
-    .await;
+    let response =
+        dispatch::answer(agent, parsed, target, token, "", &own_recipient(agent)).await.whole();
     let index = response.headers.iter().find(|(name, _)| *name == "X-Consul-Index");
     let index = index.and_then(|(_, index)| index.parse().ok());
     Fetched {

@@ -145,7 +145,7 @@ pub(super) async fn serve(
             outcome = respond(agent, &head, None, caller, holds) => outcome,
             false = fill(stream) => return Ok(false),
         };
-        let (first, rest) = encode(reply.whole().await, &agent.config, is_admitted);
+        let (first, rest) = encode(reply.whole(), &agent.config, is_admitted);
         idle_since = Instant::now();
         holds.activity.set_waiting(idle_since);
         if rest.is_empty() {

@@ -100,7 +100,7 @@ pub(crate) async fn refuse<S: AsyncRead + AsyncWrite + Unpin>(stream: &mut S, wh
     let _ = timeout(REFUSAL_TIMEOUT, exchange).await;
 }
 
-/// Exchanges greetings and returns the peer's.
+/// Exchanges greetings on a dialled connection, and returns the peer's. It fails if the peer's release is too old.
 pub(crate) async fn greet<S>(stream: &mut S, own: &Hello) -> io::Result<Hello>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -109,7 +109,8 @@ where
         send_greeting(stream, own).await?;
         receive_greeting(stream).await
     };
-    timeout(HANDSHAKE_TIMEOUT, exchange).await?
+    let peer = timeout(HANDSHAKE_TIMEOUT, exchange).await??;
+    peer.refusal().map_or(Ok(peer), |why| Err(refused(&why)))
 }
 
 pub(super) async fn send_greeting<S: AsyncWrite + Unpin>(
@@ -152,7 +153,7 @@ mod tests {
 
     fn hello(id: u64) -> Hello {
         let mut hello = Hello::default();
-        (hello.id, hello.cluster) = (id, Some(7));
+        (hello.id, hello.cluster, hello.level) = (id, Some(7), uwasa_catalog::rpc::LEVEL);
         hello
     }
 
@@ -177,6 +178,16 @@ mod tests {
         let own = hello(1);
         let (received, ()) = tokio::join!(greet(&mut one, &own), refuse(&mut other, "no\nTLS"));
         assert_eq!(crate::tls::refusal(&received.unwrap_err()).unwrap(), "no\\nTLS");
+    }
+
+    #[tokio::test]
+    async fn a_dialled_server_of_a_release_before_0_1_6_is_refused() {
+        let (mut one, mut other) = tokio::io::duplex(1 << 16);
+        let mut old = hello(2);
+        (old.name, old.level) = ("old".to_owned(), 8);
+        send_greeting(&mut other, &old).await.unwrap();
+        let why = crate::tls::refusal(&greet(&mut one, &hello(1)).await.unwrap_err()).unwrap();
+        assert!(why.contains("agent old ") && why.contains("to 0.1.7 first"), "{why}");
     }
 
     #[tokio::test]

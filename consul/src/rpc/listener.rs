@@ -139,15 +139,16 @@ async fn greet(
     first: u8,
 ) -> io::Result<(Incoming, Hello)> {
     let mut caller = handshake::accept(settings, stream, first).await?;
-    if !settings.verifies() {
-        let other = frame::greet(&mut caller.stream, own).await?;
-        return Ok((caller, other));
-    }
     // The caller's greeting is read first, so that it can be told why it is refused.
     let other =
         timeout(frame::HANDSHAKE_TIMEOUT, frame::receive_greeting(&mut caller.stream)).await??;
+    if let Some(why) = other.refusal() {
+        frame::refuse(&mut caller.stream, &why).await;
+        return Err(tls::refused(&why));
+    }
     let is_foreign = other.is_foreign(&own.datacenter);
-    if (is_foreign || other.id != 0)
+    if settings.verifies()
+        && (is_foreign || other.id != 0)
         && let Err(error) = settings.prove_server(&caller.peer, is_foreign)
     {
         let error = io::Error::new(io::ErrorKind::InvalidData, error);

@@ -129,7 +129,8 @@ pub(super) fn read(root: &Item, build: Build<'_>, problems: &mut Problems<'_>) -
     let hashes = datacenters.iter().chain([&pool]).flat_map(|it| it.config_hash.to_le_bytes());
     pool.scenario.config_hash = xxh3_64(&hashes.collect::<Vec<_>>());
     pool.has_token_clients = datacenters.iter().any(|it| it.has_token_clients);
-    Some(Spec { datacenters, wan: Some(Datacenter { is_wan: true, ..pool }) })
+    let wan = Some(Datacenter { is_wan: true, ..pool });
+    Some(Spec { datacenters, wan, retired_keys: Default::default() })
 }
 
 /// Refuses lookups of a service that none of the asked datacenters has.

@@ -232,7 +232,13 @@ impl<'a> Field<'a> {
     pub(super) fn table(&self, wanted: &str, problems: &mut Problems<'_>) -> Option<Table<'a>> {
         if let Value::Table(entries) = &self.item.value {
             let place = self.item.place;
-            return Some(Table { entries, path: self.path.clone(), place, known: Vec::new() });
+            return Some(Table {
+                entries,
+                path: self.path.clone(),
+                place,
+                known: Vec::new(),
+                ignored: Vec::new(),
+            });
         }
         self.wrong_kind(wanted, problems);
         None
@@ -245,6 +251,7 @@ pub(super) struct Table<'a> {
     path: String,
     place: Place,
     known: Vec<&'static str>,
+    ignored: Vec<&'static str>,
 }
 
 impl<'a> Table<'a> {
@@ -261,6 +268,12 @@ impl<'a> Table<'a> {
         self.known.push(key);
         let entry = self.entries.iter().find(|entry| entry.key == key)?;
         Some(Field { item: &entry.item, path: self.path_of(key) })
+    }
+
+    /// Accepts a key without reading it, and without suggesting it in messages. Returns whether the table has it.
+    pub(super) fn ignore(&mut self, key: &'static str) -> bool {
+        self.ignored.push(key);
+        self.entries.iter().any(|entry| entry.key == key)
     }
 
     /// A key that must be there; `example` shows how to write it.
@@ -316,7 +329,7 @@ impl<'a> Table<'a> {
     pub(super) fn finish(self, hints: &[(&str, &str)], problems: &mut Problems<'_>) {
         for entry in self.entries {
             let key = entry.key.as_str();
-            if self.known.contains(&key) {
+            if self.known.contains(&key) || self.ignored.contains(&key) {
                 continue;
             }
             let hint = hints.iter().find(|(name, _)| *name == key).map(|(_, hint)| *hint);

@@ -31,6 +31,7 @@ mod peers;
 mod problem;
 #[doc(hidden)]
 pub mod recordings;
+mod retired;
 mod sampling;
 mod script;
 mod select;

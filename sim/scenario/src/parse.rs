@@ -68,7 +68,12 @@ impl Spec {
             }
             build(&Part::whole(root), &mut problems).map(Self::from)
         });
-        spec.filter(|_| problems.is_empty()).ok_or(problems)
+        match spec {
+            Some(spec) if problems.is_empty() => {
+                Ok(Self { retired_keys: problems.retired_keys, ..spec })
+            }
+            _ => Err(problems),
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! What is wrong with a scenario: every problem at once, each with its place, key, rule and fix.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -75,11 +76,13 @@ pub struct Problems<'a> {
     sets: &'a [String],
     found: Vec<(Place, String)>,
     omitted: usize,
+    /// They are no problem, but the user is told of them.
+    pub(super) retired_keys: BTreeSet<String>,
 }
 
 impl<'a> Problems<'a> {
     pub(super) fn new(file: &'a Path, sets: &'a [String]) -> Self {
-        Self { file, sets, found: Vec::new(), omitted: 0 }
+        Self { file, sets, found: Vec::new(), omitted: 0, retired_keys: BTreeSet::new() }
     }
 
     /// A problem of the value under `path`.

@@ -1,6 +1,6 @@
 //! A parsed scenario file: its datacenters, and the WAN pool between them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -18,6 +18,8 @@ pub struct Spec {
     pub datacenters: Vec<Datacenter>,
     /// The gossip pool of all servers, if there are several datacenters. It has no servers of its own.
     pub wan: Option<Datacenter>,
+    /// The retired keys that the file names, as messages show them.
+    pub(crate) retired_keys: BTreeSet<String>,
 }
 
 /// One gossip pool, with the cluster that runs on it.
@@ -100,7 +102,7 @@ impl Spec {
 
 impl From<Datacenter> for Spec {
     fn from(only: Datacenter) -> Self {
-        Self { datacenters: vec![only], wan: None }
+        Self { datacenters: vec![only], wan: None, retired_keys: BTreeSet::new() }
     }
 }
 

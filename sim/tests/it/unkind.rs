@@ -3,12 +3,14 @@
 use std::path::Path;
 
 use rayon::prelude::*;
+use uwasa_sim_commands::search::capsule::Capsule;
 use uwasa_sim_commands::search::swarm::trial::Trial;
 use uwasa_sim_commands::search::swarm::{Bounds, generate_any};
 use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
 
 use crate::harness::run_text;
+use crate::program;
 
 fn text(servers: &str, faults: &str, work: &str) -> String {
     format!(
@@ -65,6 +67,31 @@ fn an_operation_without_effect_gets_a_note() {
     assert!(
         trial.result.expect("no panic").notes.iter().any(|it| it.contains("host4 has no data"))
     );
+}
+
+#[test]
+fn a_scenario_with_the_retired_level_runs_and_says_so_once() {
+    let fault = |host| format!(r#"{{ at = "5s", reconfigure = "{host}", level = 4 }}"#);
+    let scenario = format!(
+        "title = 't'\nnodes = 3\nservers = 3\nduration = '20s'\nseeds = 1\nfault = [{}, {}]",
+        fault("host1"),
+        fault("host2")
+    );
+    let capsule = Capsule {
+        scenario: scenario.clone(),
+        ..Capsule::parse(include_str!("../capsules/former_leader_acknowledges_a_renewal.toml"))
+            .unwrap()
+    };
+    let dir = program::folder("retired-level");
+    std::fs::write(dir.join("old.toml"), scenario).unwrap();
+    std::fs::write(dir.join("capsule.toml"), capsule.render()).unwrap();
+    for args in [["validate", "old.toml"], ["run", "old.toml"], ["replay", "capsule.toml"]] {
+        let output = program::sim(&dir, &args);
+        let errors = program::text(&output.stderr);
+        let note =
+            "runs under today's rules, and ignores what is retired: `level` of `reconfigure`\n";
+        assert!(output.status.success() && errors.matches(note).count() == 1, "{args:?}: {errors}");
+    }
 }
 
 #[test]

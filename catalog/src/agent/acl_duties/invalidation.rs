@@ -12,7 +12,7 @@ impl AclDuties<'_> {
         let is_primary = self.shared.gate.primary().is_none();
         let callers = self.shared.links.accepted.iter();
         let callers =
-            callers.filter(|(_, it)| it.caches_tokens && (is_primary || it.foreign.is_none()));
+            callers.filter(|(_, it)| it.server == 0 && (is_primary || it.foreign.is_none()));
         self.shared.outputs.extend(
             callers.map(|(link, _)| Output::Send(*link, Message::Invalidate(invalidation.clone()))),
         );

@@ -36,9 +36,6 @@ pub(in crate::agent) struct Replication {
     next_index: u64,
     /// The entries of this round that are not proposed yet, the last first.
     pending: Vec<AclChange>,
-    /// An entry with templated policies is proposed, or has failed, as it does while a server of this datacenter is older.
-    /// The next round then asks for synthetic policies, so that other changes still arrive.
-    has_unstored_templates: bool,
 }
 
 fn is_stored(acls: &Acls, object: &Object) -> bool {
@@ -66,7 +63,8 @@ fn changes(
     let tokens =
         acls.all_tokens().filter(|row| !row.object.is_local && is_copy(row.object.accessor));
     let own = tokens.map(|row| (Kind::Token, row.object.accessor)).chain(roles).chain(policies);
-    // A synthetic policy stays until the templated one has replaced it.
+    // Releases up to 0.1.7 sent a secondary datacenter synthetic policies while it could not store templated ones. Such a policy
+    // stays until the templated one has replaced it.
     let (synthetic, gone): (Vec<_>, Vec<_>) =
         own.filter(|key| !all.contains(key)).partition(|(kind, id)| {
             *kind == Kind::Policy
@@ -122,12 +120,12 @@ impl AclDuties<'_> {
         let Some(primary) = self.shared.gate.primary().filter(|_| self.shared.is_leader()) else {
             return;
         };
-        let Replication { run, has_unstored_templates, .. } = *self.replication;
+        let run = self.replication.run;
         let index = self.requests.acl.replication.index;
         let read = AclRead::Copy {
             since: index,
             with_tokens: self.shared.gate.settings.replicates_tokens,
-            with_templates: !has_unstored_templates,
+            with_templates: true,
         };
         let (query, consistency) = (Query::Acl(Box::new(read)), Consistency::Leader);
         let read = Read {
@@ -198,7 +196,6 @@ impl AclDuties<'_> {
             status.last_error = Some(now);
             return self.shared.set_timer(Timer::Replicate, RETRY_INTERVAL);
         }
-        state.has_unstored_templates = state.pending.last().is_some_and(AclChange::has_templates);
         if let Some(change) = state.pending.pop() {
             return self.requests().propose_own(Purpose::Copied(run), change);
         }

@@ -248,7 +248,6 @@ impl Connections<'_> {
             server: peer.id,
             place: peer.place,
             is_stranger: false,
-            level: peer.level,
             has_acls: peer.acl.is_some(),
             probed: None,
             leaderless: None,

@@ -21,10 +21,7 @@ const PROGRESS_INTERVAL: u64 = 100 * MILLISECOND;
 
 /// Whether agents originate this kind of change. All others must arrive as API requests, which are validated.
 fn is_of_agents(change: &Change) -> bool {
-    matches!(
-        change,
-        Change::Register(_) | Change::Deregister(_) | Change::Coordinates(_) | Change::Restore(_)
-    )
+    matches!(change, Change::Register(_) | Change::Deregister(_) | Change::Coordinates(_))
 }
 
 impl Connections<'_> {
@@ -36,7 +33,7 @@ impl Connections<'_> {
             // Whatever it takes this server for, it has no part in Raft here.
             peer.id = 0;
         }
-        let (link, can_fail_over) = (self.shared.links.new_id(), peer.can_fail_over());
+        let link = self.shared.links.new_id();
         let meter = self.requests.load.meter_for(&peer, &self.shared.datacenter);
         self.shared.links.accepted.insert(
             link,
@@ -45,8 +42,6 @@ impl Connections<'_> {
                 has_called: false,
                 server: peer.id,
                 place: peer.place,
-                can_fail_over,
-                caches_tokens: peer.id == 0 && peer.knows_acls(),
                 foreign,
                 meter,
                 answered: Vec::new(),
@@ -55,10 +50,9 @@ impl Connections<'_> {
         if *sent != self.shared.hello {
             self.shared.send(link, Message::Hello(self.shared.hello.clone()));
         }
-        if can_fail_over {
+        if peer.id == 0 {
             self.shared.send(link, Message::Leaderless(self.shared.links.is_leaderless));
-        }
-        if peer.id != 0 {
+        } else {
             self.meet_caller(peer);
         }
         link
@@ -137,7 +131,7 @@ impl Connections<'_> {
             !status.leader.is_some_and(|id| id == status.id || self.shared.links.to(id).is_some());
         if std::mem::replace(&mut self.shared.links.is_leaderless, is_leaderless) != is_leaderless {
             let clients =
-                self.shared.links.accepted.iter().filter(|(_, caller)| caller.can_fail_over);
+                self.shared.links.accepted.iter().filter(|(_, caller)| caller.server == 0);
             self.shared.outputs.extend(
                 clients.map(|(link, _)| Output::Send(*link, Message::Leaderless(is_leaderless))),
             );
@@ -166,7 +160,7 @@ impl Connections<'_> {
     pub(super) fn on_inbound(&mut self, link: LinkId, message: Message) {
         let Some(caller) = self.shared.links.accepted.get_mut(&link) else { return };
         caller.has_called |= matches!(message, Message::Call(..));
-        let Caller { server: from, place, can_fail_over, foreign, .. } = *caller;
+        let Caller { server: from, place, foreign, .. } = *caller;
         match message {
             Message::Raft(_) if self.shared.links.holders.is_taken(from, place) => {}
             Message::Raft(bytes) if from != 0 => {
@@ -189,7 +183,7 @@ impl Connections<'_> {
                     return self.requests().finish(task, Err(ClusterError::NoPath));
                 }
                 if foreign.is_some()
-                    || (can_fail_over
+                    || (from == 0
                         && matches!(*task.request, RpcRequest::Api(_) | RpcRequest::Http(_)))
                 {
                     // The caller has other servers to ask.

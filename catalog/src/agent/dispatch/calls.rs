@@ -95,9 +95,6 @@ impl Agent {
     }
 
     /// Runs a request wherever it can run. It ends with [`Output::Done`](crate::agent::Output::Done), unless it is cancelled.
-    ///
-    /// If it fails as [outdated](crate::agent::ClusterError::is_outdated), a server knows no typed requests, and an API request may be
-    /// submitted again as [`RpcRequest::Http`].
     pub fn submit(&mut self, request: impl Into<Arc<RpcRequest>>, now: Instant) -> RequestId {
         self.submit_cached(request.into(), None, now)
     }

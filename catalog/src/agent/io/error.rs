@@ -164,16 +164,16 @@ impl ClusterError {
         matches!(self, Self::Full(_) | Self::Local(Failed::Full { .. }))
     }
 
-    /// Whether a server's version is too old for the request, which had no effect.
+    /// Whether the servers do not support the request: see [`Failed::Outdated`].
     #[must_use]
     pub fn is_outdated(&self) -> bool {
         matches!(self, Self::Local(Failed::Outdated))
     }
 
-    /// Whether this client has no server that knows the request, so that it can only act by itself.
+    /// Whether this client knows no server, so that it can only act by itself.
     #[must_use]
-    pub fn lacks_server(&self) -> bool {
-        self.is_outdated() || matches!(self, Self::NoServer)
+    pub const fn lacks_server(&self) -> bool {
+        matches!(self, Self::NoServer)
     }
 
     /// The error for a response that is not the expected one.

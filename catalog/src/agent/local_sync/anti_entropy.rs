@@ -137,8 +137,6 @@ pub(in crate::agent) struct Round {
     /// The changes that are under way, and how many of them have not returned.
     batch: Range<usize>,
     outstanding: usize,
-    /// The changes that were sent with mesh fields.
-    with_mesh: BTreeSet<usize>,
     /// Those that stand in for refused ones, and whose token each goes with.
     substitutes: BTreeMap<usize, Deputy>,
     /// The catalog has refused a critical node check of the last batch, so no new service may follow.
@@ -186,7 +184,7 @@ impl LocalSync<'_> {
         let is_full = self.now >= state.next_full;
         if is_full {
             state.next_full = self.now.plus_nanos(FULL_SYNC_INTERVAL);
-            (self.shared.local.omits_timings, self.shared.local.omits_mesh) = (false, false);
+            self.shared.local.omits_timings = false;
         }
         (state.round, state.is_requested) = (Some(Round { is_full, ..Round::default() }), false);
         if self.shared.is_server() && !self.shared.lags() {
@@ -326,13 +324,7 @@ impl LocalSync<'_> {
             Some((_, Source::File)) => self.shared.credential(TokenKind::Registration),
             _ => self.shared.credential(TokenKind::Default),
         };
-        let details = self.shared.local.details_of(&change);
-        if let Some(round) = &mut self.anti_entropy.round
-            && details.as_ref().is_some_and(|it| it.listeners.mesh.is_some())
-        {
-            round.with_mesh.insert(at);
-        }
-        let request = match details {
+        let request = match self.shared.local.details_of(&change) {
             Some(details) => RpcRequest::Sync(change, Box::new(details)),
             None => RpcRequest::Apply(change),
         };
@@ -391,17 +383,6 @@ impl LocalSync<'_> {
             None
         };
         if denied.is_some() && is_removal && !is_repeated {
-            return self.send_change(at, true);
-        }
-        let is_outdated = result.as_ref().is_err_and(ClusterError::is_outdated);
-        if is_outdated
-            && self.anti_entropy.round.as_mut().is_some_and(|it| it.with_mesh.remove(&at))
-        {
-            self.shared.local.omits_mesh = true;
-            return self.send_change(at, is_repeated);
-        }
-        if is_outdated && !is_repeated {
-            self.shared.local.omits_timings = true;
             return self.send_change(at, true);
         }
         if result.as_ref().is_err_and(ClusterError::is_full) {

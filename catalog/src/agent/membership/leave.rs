@@ -7,7 +7,7 @@ use super::Membership;
 use crate::agent::io::{ClusterError, Output, Response};
 use crate::agent::requests::Purpose;
 use crate::agent::shared::{Leave, Timer};
-use crate::rpc::{RpcRequest, Tunnelled};
+use crate::rpc::RpcRequest;
 use crate::{api, server};
 
 const TRANSFER_TIMEOUT: u64 = 3 * SECOND;
@@ -64,10 +64,8 @@ impl Membership<'_> {
         if !self.shared.is_server() || self.shared.is_leader() && !self.must_hand_over() {
             return self.end_leave();
         }
-        // Raw, because a leader of any version answers that.
-        let request =
-            Tunnelled::get("/v1/operator/raft/configuration", &self.shared.settings.context);
-        self.requests().submit_own(Purpose::Removal, RpcRequest::Http(request));
+        let operation = api::Operation::Operator(api::Operator::Configuration { stale: false });
+        self.requests().submit_own(Purpose::Removal, RpcRequest::Api(api::Request::new(operation)));
     }
 
     pub(in crate::agent) fn on_configuration(&mut self, result: Result<Response, ClusterError>) {

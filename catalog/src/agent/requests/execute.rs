@@ -17,7 +17,7 @@ use crate::replica::{Answer, Ask};
 use crate::rpc::{BackupCall, RpcRequest, RpcResponse};
 use crate::server::{self, Failed, Request};
 use crate::store::restore::Step;
-use crate::store::{Applied, Store, Topic, Watched};
+use crate::store::{Applied, ApplyError, Store, Topic, Watched};
 
 /// How long a write waits for Raft at least. A short `rpc_hold_timeout` limits the wait for a leader, not that for slow disks.
 const COMMIT_TIMEOUT_MIN: u64 = 7 * SECOND;
@@ -173,16 +173,20 @@ impl Requests<'_> {
         let id = self.tasks.by_number(number).filter(has_asked).map(|task| task.id);
         let (task, wait) = self.resume(id?)?;
         match (wait, result) {
-            (Wait::Proposal(pending), Ok(Answer::Applied(_)) | Err(Failed::Denied(_)))
+            (Wait::Proposal(pending), Ok(Answer::Applied(_)))
                 if self.shared.settings.mutant.is(Mutant::GivesLockTwice)
                     && acquires(&task.request) =>
             {
                 return self.on_applied(task, pending, Applied::Change(Ok(true)));
             }
-            (Wait::Proposal(Some(_)) | Wait::Acl(_), Err(Failed::Denied(denied))) => {
-                self.finish(task, Ok(RpcResponse::Api(api::Error::from(denied).into()).into()));
+            (wait, Ok(Answer::Applied(Applied::Change(Err(ApplyError::Denied(denied)))))) => {
+                let result = if let Wait::Proposal(Some(_)) | Wait::Acl(_) = wait {
+                    Ok(RpcResponse::Api(api::Error::from(denied).into()).into())
+                } else {
+                    Err(denied.into())
+                };
+                self.finish(task, result);
             }
-            (_, Err(Failed::Denied(denied))) => self.finish(task, Err(denied.into())),
             (_, Err(failed)) => self.on_failure(task, failed),
             (Wait::Proposal(pending), Ok(Answer::Applied(applied))) => {
                 return self.on_applied(task, pending, applied);

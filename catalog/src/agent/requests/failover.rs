@@ -159,9 +159,8 @@ impl Requests<'_> {
             }
             Ok(answer @ RpcResponse::Dns(_)) => Some(answer),
             Ok(RpcResponse::Delta(found)) => search.feed.as_ref().map(|it| it.relay(*found)),
-            // The subscriber then has the query run on a server, which an older datacenter understands.
-            Ok(RpcResponse::Outdated)
-            | Err(ClusterError::Local(Failed::Outdated | Failed::LacksAcls(_)))
+            // That datacenter serves no subscriptions, so the subscriber has the query run on a server.
+            Ok(RpcResponse::Outdated) | Err(ClusterError::Local(Failed::Outdated))
                 if search.feed.is_some() =>
             {
                 Some(RpcResponse::Outdated)

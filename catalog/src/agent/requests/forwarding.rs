@@ -157,11 +157,7 @@ impl Requests<'_> {
         if let Err(error) = self.check_enforcement(&task, open, name) {
             return self.finish(task, Err(error));
         }
-        let (server, request) =
-            (open.server, task.raw.clone().unwrap_or_else(|| task.remaining(self.now)));
-        if open.level < request.level() {
-            return self.finish(task, Err(Failed::Outdated.into()));
-        }
+        let (server, request) = (open.server, task.remaining(self.now));
         let Some(mut task) = self.meter_call(task) else { return };
         let (request, is_forwarded) =
             (task.credential.clone().wrap(request), self.shared.is_server() || task.is_pinned);

@@ -123,8 +123,8 @@ pub(in crate::agent) struct Task {
     pub(in crate::agent) credential: Credential,
     /// What a lookup has found out about its token. It counts for one verdict.
     pub(super) identity: Option<(Key, Identity)>,
-    /// The raw HTTP request that `request` was parsed from. It is forwarded in its place.
-    pub(super) raw: Option<Arc<RpcRequest>>,
+    /// `request` has arrived as [`RpcRequest::Http`], so its response must be raw HTTP too.
+    pub(super) is_raw: bool,
     /// It runs here or nowhere.
     pub(in crate::agent) is_pinned: bool,
     pub(super) began: Instant,
@@ -322,7 +322,7 @@ impl Requests<'_> {
             request: Arc::clone(request),
             credential,
             identity: None,
-            raw: None,
+            is_raw: false,
             is_pinned: false,
             began: self.now,
             hold: self.shared.hold(),
@@ -421,7 +421,7 @@ impl Requests<'_> {
             }
             result = result.or_else(|error| Ok(self.error_response(&task, link, &error).into()));
         }
-        if let (Ok(response), Some(_)) = (&mut result, &task.raw) {
+        if let (Ok(response), true) = (&mut result, task.is_raw) {
             response.parsed = Some(Arc::clone(&task.request));
         }
         if let Ok(response) = &mut result {

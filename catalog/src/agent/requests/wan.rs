@@ -8,7 +8,6 @@ use crate::acl::Denied;
 use crate::agent::io::{CallError, ClusterError, LinkId};
 use crate::agent::shared::{ELECTION_GRACE, WanLink};
 use crate::rpc::Message;
-use crate::server::Failed;
 
 impl Requests<'_> {
     pub(super) fn send_to_datacenter(&mut self, task: Box<Task>) {
@@ -35,12 +34,6 @@ impl Requests<'_> {
     pub(super) fn send_wan_call(&mut self, mut task: Box<Task>, link: LinkId) {
         if !self.shared.wan.links.get(&link).is_some_and(WanLink::is_usable) {
             return self.finish(task, Err(CallError::Broken.into()));
-        }
-        if let Some(old) =
-            self.shared.wan.links.get(&link).filter(|it| it.level < task.request.level())
-        {
-            let name = old.member.name.clone();
-            return self.finish(task, Err(Failed::LacksAcls(name).into()));
         }
         let request =
             self.shared.credential_abroad(&task.credential).wrap(task.remaining(self.now));

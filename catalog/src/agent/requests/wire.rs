@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use super::Requests;
-use super::task::{Origin, Task};
+use super::task::Task;
 use crate::agent::io::{ClusterError, LinkId};
 use crate::api::RequestContext;
 use crate::http::{self, Parsed};
-use crate::rpc::{BackupCall, Credential, RpcRequest, RpcResponse};
+use crate::rpc::{Credential, RpcRequest, RpcResponse};
 
 impl Requests<'_> {
-    /// Parses a raw HTTP request, which comes from an older agent or goes to an older server. `None`: that has ended it.
+    /// Parses a raw HTTP request of an agent of 0.1.6 or 0.1.7. Returns `None` if the task has ended.
     pub(super) fn parse_raw(&mut self, mut task: Box<Task>) -> Option<Box<Task>> {
         let request = Arc::clone(&task.request);
         let RpcRequest::Http(raw) = &*request else { return Some(task) };
@@ -26,15 +26,7 @@ impl Requests<'_> {
             match http::parse(&raw.request(), &context, None, &mut || self.shared.new_id()) {
                 Parsed::Response(response) => response,
                 Parsed::Servers(parsed) => {
-                    (task.request, task.raw) = (Arc::new(RpcRequest::Api(parsed)), Some(request));
-                    return Some(task);
-                }
-                // An older server makes a backup in one piece.
-                Parsed::Agent { request: http::AgentRequest::Save { stale }, .. }
-                    if matches!(task.origin, Origin::Driver) =>
-                {
-                    (task.request, task.raw) =
-                        (Arc::new(RpcRequest::Backup(BackupCall::Open { stale })), Some(request));
+                    (task.request, task.is_raw) = (Arc::new(RpcRequest::Api(parsed)), true);
                     return Some(task);
                 }
                 _ => http::Response::text(
@@ -54,7 +46,7 @@ impl Requests<'_> {
         error: &ClusterError,
     ) -> RpcResponse {
         let can_fail_over =
-            self.shared.links.accepted.get(&link).is_some_and(|caller| caller.can_fail_over);
+            self.shared.links.accepted.get(&link).is_some_and(|caller| caller.server == 0);
         // Agents recognize this error by its exact text, and have the reason from the greeting or from `Message::Obstacle`.
         let has_reason =
             matches!(error, ClusterError::ServerWaits(_) | ClusterError::Obstructed(_));

@@ -29,8 +29,6 @@ pub(in crate::agent) struct Open {
     pub(in crate::agent) place: Option<u64>,
     /// It belongs to another cluster, so its id means nothing here.
     pub(in crate::agent) is_stranger: bool,
-    /// The protocol level of the server.
-    pub(in crate::agent) level: u32,
     /// It has ACLs on.
     pub(in crate::agent) has_acls: bool,
     /// When the server was probed, if it has sent nothing since. TCP cannot tell whether it runs: the kernel of a frozen
@@ -71,13 +69,10 @@ pub(in crate::agent) struct Caller {
     pub(in crate::agent) name: String,
     /// It uses this server. A client that waits, or uses another cluster, only listens to the greetings.
     pub(in crate::agent) has_called: bool,
-    /// 0 for a client.
+    /// 0 for a client, and for a server of another datacenter. Those callers cache tokens, and ask another server when this one has
+    /// no leader.
     pub(in crate::agent) server: ServerId,
     pub(in crate::agent) place: Option<u64>,
-    /// It asks another server when this one has no leader.
-    pub(in crate::agent) can_fail_over: bool,
-    /// It is told when tokens change.
-    pub(in crate::agent) caches_tokens: bool,
     /// For a server of another datacenter: when it was last sent a sign of life.
     pub(in crate::agent) foreign: Option<Instant>,
     pub(in crate::agent) meter: Meter,

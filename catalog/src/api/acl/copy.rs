@@ -16,7 +16,7 @@ use crate::store::Acls;
 pub(crate) struct AclCopy {
     pub(crate) changed: Vec<Object>,
     pub(crate) all: Vec<(Kind, Uuid)>,
-    /// The digest of the objects that are left out, from protocol level 6. The index may be one of a history that is lost.
+    /// The digest of the objects that are left out; `None` in a full copy. The index may be one of a history that is lost.
     #[serde(default)]
     pub(super) omitted: Option<[u8; 32]>,
 }

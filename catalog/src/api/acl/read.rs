@@ -27,7 +27,6 @@ pub enum Reference {
 #[doc(hidden)]
 pub enum AclRead {
     Token(Uuid),
-    /// Sent only to servers of protocol level 6.
     ExpandedToken(Uuid, Resolver),
     OwnToken,
     /// Those with a direct link to this policy, role and service.
@@ -35,7 +34,7 @@ pub enum AclRead {
         policy: Option<Uuid>,
         role: Option<Uuid>,
         service: Option<String>,
-        /// Only those from a login through this auth method. Sent only to servers of protocol level 9.
+        /// Only those from a login through this auth method.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         method: Option<String>,
     },
@@ -55,21 +54,15 @@ pub enum AclRead {
     Copy {
         since: u64,
         with_tokens: bool,
-        /// Otherwise it has synthetic policies in the place of templated ones.
+        /// Always set, and ignored. Without it, a primary of 0.1.6 or 0.1.7 sends synthetic policies in place of templated ones.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         with_templates: bool,
     },
-    /// Sent only to servers of protocol level 8.
     Templates(TemplateRead),
-    /// Sent only to servers of protocol level 9.
     Logins(LoginRead),
 }
 
 impl AclRead {
-    pub(in crate::api) const fn is_about_logins(&self) -> bool {
-        matches!(self, Self::Logins(_) | Self::Tokens { method: Some(_), .. })
-    }
-
     pub(in crate::api) fn authorize(&self, caller: &Authorizer) -> Result<(), Denied> {
         match self {
             Self::OwnToken => caller.accessor().map(drop).ok_or(Denied::UnknownToken),
@@ -139,9 +132,7 @@ impl AclRead {
                 let other = accessor.map(token).transpose()?.map(|row| &row.object);
                 explain(acls, (caller, other), resource.right(*access, name), format)
             }
-            Self::Copy { since, with_tokens, with_templates } => {
-                copy(store, *since, *with_tokens, *with_templates)
-            }
+            Self::Copy { since, with_tokens, .. } => copy(store, *since, *with_tokens),
             Self::Templates(read) => read.answer(format)?,
             Self::Logins(read) => read.answer(acls, format),
         })
@@ -173,8 +164,8 @@ fn explain(
     }))
 }
 
-fn copy(store: &Store, since: u64, with_tokens: bool, with_templates: bool) -> Body {
-    let acls = if with_templates { store.acls() } else { &store.acls().with_synthetic_policies() };
+fn copy(store: &Store, since: u64, with_tokens: bool) -> Body {
+    let acls = store.acls();
     // Restored rows keep their indexes.
     let is_of_this_state =
         (store.restored_at().unwrap_or(0)..=store.modify_index()).contains(&since);

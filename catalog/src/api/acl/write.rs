@@ -54,7 +54,6 @@ pub enum AclMutation {
         description: String,
     },
     Delete(Kind, Uuid),
-    /// Sent only to servers of protocol level 9.
     Login(LoginWrite),
 }
 
@@ -66,9 +65,9 @@ pub struct Links {
     pub roles: Vec<Reference>,
     pub services: Vec<ServiceIdentity>,
     pub nodes: Vec<NodeIdentity>,
-    /// `None`: the request has passed an agent below protocol level 8.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub templates: Option<Vec<TemplatedPolicy>>,
+    /// Encoded even if it is empty: a server of 0.1.6 or 0.1.7 would take a missing list for one that an older agent has dropped.
+    #[serde(default)]
+    pub templates: Vec<TemplatedPolicy>,
 }
 
 /// A token as a request gives it. What is empty is chosen for a new token, and kept in an existing one.
@@ -113,10 +112,6 @@ pub(super) enum Invalid {
         "Invalid templated policy {0}: the variable Name cannot be {1:?}: use lowercase letters, digits, '-' and '_', with a letter or digit at both ends"
     )]
     Variable(&'static str, String),
-    #[error(
-        "This update would drop TemplatedPolicies, because it has passed an agent that does not know them: upgrade that agent, or ask an upgraded server"
-    )]
-    DropsTemplates,
     #[error("Invalid Token: {0} is not a valid UUID")]
     NotUuid(&'static str),
     #[error("Invalid Token: {0} begins like those of the builtin objects, which are reserved")]
@@ -201,10 +196,7 @@ impl Links {
     /// The `old` links are not checked again: a backup of Consul may have brought unknown ones.
     fn templates(&self, old: Option<&Grants>) -> Result<Vec<TemplatedPolicy>, Invalid> {
         let old = BTreeSet::from_iter(old.into_iter().flat_map(|it| &it.templates));
-        if self.templates.is_none() && !old.is_empty() {
-            return Err(Invalid::DropsTemplates);
-        }
-        let new = distinct(self.templates.as_deref().unwrap_or_default());
+        let new = distinct(&self.templates);
         new.iter().filter(|link| !old.contains(link)).try_for_each(check_template)?;
         Ok(new)
     }
@@ -319,7 +311,7 @@ impl AclMutation {
         else {
             return false;
         };
-        links.templates.as_ref().is_some_and(|all| !all.is_empty())
+        !links.templates.is_empty()
     }
 }
 

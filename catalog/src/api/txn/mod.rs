@@ -42,12 +42,6 @@ pub struct Step {
     pub or_empty: bool,
 }
 
-/// The lowest protocol level of a server that understands these steps.
-pub(super) fn level(steps: &[Step]) -> u32 {
-    let extended = steps.iter().filter(|step| step.or_empty || !step.listeners.is_empty());
-    extended.map(|step| step.listeners.level()).max().unwrap_or(2)
-}
-
 /// The operations that [`admit`] has made of `steps`, with whole rows.
 pub(super) fn ops<'a>(admitted: &'a [Operation], steps: &'a [Step]) -> Vec<TxnOp<'a>> {
     let mut ops: Vec<_> = admitted.iter().map(TxnOp::from).collect();

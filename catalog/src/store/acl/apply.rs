@@ -6,7 +6,7 @@ use uuid::Uuid;
 use super::Acls;
 use crate::acl::{ANONYMOUS, Denied, GLOBAL_MANAGEMENT, Kind, Object, Resource, Token};
 use crate::entry::{AclChange, AclCommand};
-use crate::store::{Applied, ApplyError, Store, Watched};
+use crate::store::{ApplyError, Store, Watched};
 
 /// Why an object cannot be written.
 #[derive(Debug, Error)]
@@ -148,27 +148,27 @@ impl Acls {
 }
 
 impl Store {
-    /// Applies the ACL entry with this log index.
+    /// Applies the ACL entry with this log index. Returns `false` for a login that the auth methods no longer grant.
     pub(crate) fn change_acls(
         &mut self,
         index: u64,
         at: u64,
         command: AclCommand,
-    ) -> Result<Applied, Denied> {
+    ) -> Result<bool, ApplyError> {
         (self.index, self.at) = (index, at);
         self.guarded(command.guard.as_ref())?.require(Resource::Acl.write(""))?;
         if matches!(&command.change, AclChange::Login(it) if !self.acls().logins.still_grant(it)) {
-            return Ok(Applied::Change(Ok(false)));
+            return Ok(false);
         }
         match self.acls().check(&command.change) {
             Ok(()) => {}
-            Err(Conflict::Denied(denied)) => return Err(denied),
-            Err(other) => return Ok(Applied::Change(Err(ApplyError::Other(other.to_string())))),
+            Err(Conflict::Denied(denied)) => return Err(denied.into()),
+            Err(other) => return Err(ApplyError::Other(other.to_string())),
         }
         let index = self.modify_index();
         self.acls_mut().change(index, command.change);
         self.bound_changes();
         self.changed.push(Watched::Acls);
-        Ok(Applied::Change(Ok(true)))
+        Ok(true)
     }
 }

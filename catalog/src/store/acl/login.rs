@@ -41,10 +41,6 @@ impl LoginTables {
         all.filter(move |row| method.is_none_or(|it| it.eq_ignore_ascii_case(&row.object.method)))
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.methods.is_empty() && self.rules.is_empty()
-    }
-
     /// Whether the auth method and the rules that have granted a login are still as the leader saw them.
     pub(super) fn still_grant(&self, change: &LoginChange) -> bool {
         let LoginChange::Issue { token, method_index, rules } = change else { return true };

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::Store;
 use super::weight::Table;
 use crate::acl::{
-    ANONYMOUS, ANONYMOUS_SECRET, AuthMethod, BindingRule, DefaultPolicy, GLOBAL_READ_ONLY, Grants,
+    ANONYMOUS, ANONYMOUS_SECRET, AuthMethod, BindingRule, DefaultPolicy, GLOBAL_READ_ONLY,
     Identity, Kind, Object, Policy, Role, Secret, Subject, Token, read_only,
 };
 pub(crate) use visible::Scope;
@@ -42,30 +42,11 @@ pub(super) enum AclItem {
     Token(Arc<AclRow<Token>>),
     /// The index of the last bootstrap.
     Bootstrap(u64),
-    /// These two from protocol level 9.
     Method(Arc<AclRow<AuthMethod>>),
     Rule(Arc<AclRow<BindingRule>>),
 }
 
 impl AclItem {
-    /// Whether it has templated policies, which a server below protocol level 8 would drop.
-    pub(crate) fn has_templates(&self) -> bool {
-        match self {
-            Self::Role(row) => !row.object.grants.templates.is_empty(),
-            Self::Token(row) => !row.object.grants.templates.is_empty(),
-            Self::Policy(_) | Self::Bootstrap(_) | Self::Method(_) | Self::Rule(_) => false,
-        }
-    }
-
-    /// Whether a server below protocol level 9 could not read it, or would drop a field of it.
-    pub(crate) fn has_logins(&self) -> bool {
-        match self {
-            Self::Method(_) | Self::Rule(_) => true,
-            Self::Token(row) => !row.object.auth_method.is_empty(),
-            Self::Policy(_) | Self::Role(_) | Self::Bootstrap(_) => false,
-        }
-    }
-
     pub(super) fn modify_index(&self) -> u64 {
         match self {
             Self::Policy(row) => row.modify_index,
@@ -280,39 +261,6 @@ impl Acls {
         }
     }
 
-    /// These tables with a synthetic policy in the place of each templated one, for a secondary datacenter that cannot store
-    /// those. To drop them instead could give rights: a `read` rule also limits `default_policy = "allow"`.
-    pub(crate) fn with_synthetic_policies(&self) -> Self {
-        let mut acls = self.clone();
-        for item in self.items().into_iter().filter(AclItem::has_templates) {
-            let index = item.modify_index();
-            let object = match item {
-                AclItem::Role(row) => {
-                    let grants = acls.synthesize(index, &row.object.grants);
-                    Object::Role(Role { grants, ..row.object.clone() })
-                }
-                AclItem::Token(row) if !row.object.is_local => {
-                    let grants = acls.synthesize(index, &row.object.grants);
-                    Object::Token(Token { grants, ..row.object.clone() })
-                }
-                _ => continue,
-            };
-            acls.put(index, object);
-        }
-        acls
-    }
-
-    /// Stores the synthetic policies of some grants, and returns grants that link to them.
-    fn synthesize(&mut self, index: u64, grants: &Grants) -> Grants {
-        let mut grants = grants.clone();
-        for link in std::mem::take(&mut grants.templates) {
-            let policy = link.synthetic();
-            grants.policies.push(policy.id);
-            self.put(index, Object::Policy(policy));
-        }
-        grants
-    }
-
     /// All rows, for a snapshot.
     pub(super) fn items(&self) -> Vec<AclItem> {
         let policies = self.policies.rows.values().cloned().map(AclItem::Policy);
@@ -332,7 +280,7 @@ impl Store {
         self.acls.as_deref().unwrap_or(&BUILT_INS)
     }
 
-    /// Whether this state depends on ACL entries, which a server that does not know them would skip.
+    /// Whether this state has ACL objects other than the built-in ones.
     #[must_use]
     pub fn has_acls(&self) -> bool {
         self.acls.is_some()

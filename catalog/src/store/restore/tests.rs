@@ -11,7 +11,7 @@ const ID: Uuid = Uuid::from_u128(1);
 
 fn apply(store: &mut Store, entry: Vec<u8>) -> Result<bool, ApplyError> {
     match raft::apply(store, store.index() + 1, &Content::Entry(entry.into()), Planted::default()) {
-        Some(Ok(Applied::Change(done))) => done,
+        Some(Applied::Change(done)) => done,
         other => panic!("{other:?}"),
     }
 }

@@ -154,7 +154,7 @@ fn grants(Links { policies, roles, services, nodes, templates }: &Links) -> Fiel
         ("ServiceIdentities", services.collect()),
         ("NodeIdentities", nodes.collect()),
     ];
-    fields.extend(templates.as_deref().and_then(TemplatedPolicy::consul_field));
+    fields.extend(TemplatedPolicy::consul_field(templates));
     fields
 }
 

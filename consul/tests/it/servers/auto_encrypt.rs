@@ -14,8 +14,7 @@ use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::acl::{self, NONE, ROOT, Token, ok};
 use super::tls::fails_because;
-use super::upgrade::{PREVIOUS, make_leader, old_cluster, restart};
-use crate::support::agent::{Agent, program};
+use crate::support::agent::Agent;
 use crate::support::authority::{Authority, SERVER};
 use crate::support::cluster::Cluster;
 
@@ -207,29 +206,6 @@ fn a_caller_without_a_certificate_gets_only_its_own_and_cannot_serve_with_it() {
         wait_for(way, || server.log().lines().any(is_it).then_some(()));
     }
     assert_eq!(other.get("/v1/status/leader"), "");
-}
-
-#[test]
-fn the_ca_and_templated_policies_wait_until_no_server_of_the_previous_release_is_left() {
-    let adjust = |agent: &mut Agent| {
-        acl::enable(agent);
-        agent.config["auto_encrypt"] = json!({"allow_tls": true});
-    };
-    let Some((mut cluster, _)) = old_cluster(PREVIOUS, adjust) else { return };
-    let token = json!({"TemplatedPolicies": [{"TemplateName": "builtin/dns"}]});
-    (0..2).for_each(|at| restart(&mut cluster, at, &program()));
-    make_leader(&cluster, 0);
-    writes(&cluster.agents[0]);
-    assert_ne!(cluster.agents[0].put("/v1/acl/token", &token).status, 200);
-    assert_eq!(
-        cluster.agents[0].get("/v1/connect/ca/roots?stale&index=1&wait=1s")["Roots"],
-        json!([])
-    );
-    restart(&mut cluster, 2, &program());
-    root(&cluster.agents[2]);
-    wait_for("a token", || {
-        (cluster.agents[0].put("/v1/acl/token", &token).status == 200).then_some(())
-    });
 }
 
 #[test]

@@ -7,7 +7,7 @@ use uwasa_testkit::wait::wait_for;
 
 use super::keys::write_with_retry;
 use super::run;
-use super::upgrade::{PREVIOUS, make_leader, old_cluster, restart};
+use super::upgrade::{make_leader, old_cluster, restart};
 use crate::support::agent::{Agent, copy_fixture, program};
 use crate::support::cluster::Cluster;
 
@@ -82,7 +82,7 @@ fn every_server_names_who_deleted_a_tree_three_snapshots_ago_and_only_that_tree_
 
 #[test]
 fn servers_of_the_previous_release_record_the_same_times_and_have_the_same_state() {
-    let Some((mut cluster, _)) = old_cluster(PREVIOUS, |_| ()) else { return };
+    let Some(mut cluster) = old_cluster() else { return };
     cluster.agents[0].config["history"] = json!({"retention": "1h"});
     restart(&mut cluster, 0, &program());
     for leader in [1, 0] {

@@ -1,4 +1,5 @@
-//! Clusters that mix this version with earlier releases, whose binaries `e2e/previous-release` builds.
+//! Clusters that mix this version with the previous release, whose binary `e2e/previous-release` builds, and the data
+//! directories of earlier releases.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
@@ -14,34 +15,27 @@ use uwasa_testkit::program::REQUIRE_PEER;
 use uwasa_testkit::skip;
 use uwasa_testkit::wait::wait_for;
 
-use super::acl::{self, Token};
 use super::clients::addresses;
-use super::keys::{End, ask, list_keys, some_keys, wait_for_local_keys, write_with_retry};
-use super::logs;
+use super::keys::{End, ask, list_keys, wait_for_local_keys, write_with_retry};
 use crate::support::agent::{Agent, call, copy_fixture, program};
 use crate::support::cluster::Cluster;
 use crate::support::fixtures::assert_acls_of_fixture;
 
 const CLIENT: usize = 3;
-/// The variables that name the binaries of the previous release, and of the first one with several servers. That one has no
-/// typed requests, restore steps or ACLs.
-pub(super) const PREVIOUS: &str = "UWASA_PREVIOUS_CONSUL";
-pub(super) const OLDEST: &str = "UWASA_OLDEST_CONSUL";
-/// The last release without mesh fields.
-const OLDER: &str = "UWASA_OLDER_CONSUL";
+/// The variable that names the binary of the previous release.
+const PREVIOUS: &str = "UWASA_PREVIOUS_CONSUL";
 
-/// Starts three servers and a client of a release, and returns them with its binary. Returns `None` without that binary.
-pub(super) fn old_cluster(release: &str, adjust: fn(&mut Agent)) -> Option<(Cluster, PathBuf)> {
-    let Some(old) = std::env::var_os(release).map(PathBuf::from) else {
-        skip(REQUIRE_PEER, &format!("{release} is not set: see e2e/previous-release"));
+/// Starts three servers and a client of the previous release. Returns `None` without its binary.
+pub(super) fn old_cluster() -> Option<Cluster> {
+    let Some(old) = std::env::var_os(PREVIOUS).map(PathBuf::from) else {
+        skip(REQUIRE_PEER, &format!("{PREVIOUS} is not set: see e2e/previous-release"));
         return None;
     };
     let mut cluster = Cluster::prepared(3, 1);
     cluster.agents.iter_mut().for_each(|agent| agent.program.clone_from(&old));
-    cluster.agents.iter_mut().for_each(adjust);
     cluster.start();
     cluster.settled();
-    Some((cluster, old))
+    Some(cluster)
 }
 
 pub(super) fn restart(cluster: &mut Cluster, at: usize, program: &Path) {
@@ -80,15 +74,15 @@ fn all_serve(cluster: &Cluster, round: &str) {
     }
 }
 
-/// The state check finds the servers of the leader's protocol level equal, and does not judge the others.
-fn check_states(leader: &Agent, of_its_level: usize) {
+/// The state check finds all servers equal, since both releases have the same protocol level.
+fn check_states(leader: &Agent) {
     wait_for("the states are compared", || {
         let report = leader.send("POST", "/v1/operator/raft/verify", &Value::Null);
         let report = (report.status == 200).then(|| report.json())?;
         let servers = report["Servers"].as_array().unwrap();
         let count = |status: &str| servers.iter().filter(|it| it["Status"] == status).count();
         assert_eq!(count("diverged"), 0, "{report}");
-        (count("unchecked") == 3 - of_its_level).then_some(())
+        (count("unchecked") == 0).then_some(())
     });
 }
 
@@ -105,18 +99,7 @@ fn write_until(is_over: &AtomicBool, ip: Ipv4Addr, acknowledged: &Mutex<BTreeSet
 
 #[test]
 fn a_rolling_upgrade_under_writes_loses_nothing_whichever_version_leads() {
-    upgrade_under_writes(PREVIOUS);
-}
-
-#[test]
-fn a_rolling_upgrade_may_skip_a_release() {
-    upgrade_under_writes(OLDEST);
-}
-
-fn upgrade_under_writes(release: &str) {
-    let Some((mut cluster, _)) = old_cluster(release, |_| {}) else { return };
-    // The last release has today's protocol level.
-    let has_same_level = ask(&cluster.agents[0], "/v1/agent/version").text().contains("0.1.7");
+    let Some(mut cluster) = old_cluster() else { return };
     let (is_over, acknowledged) = (&AtomicBool::new(false), &Mutex::default());
     let ips: Vec<Ipv4Addr> = cluster.agents.iter().map(|agent| agent.ip).collect();
     scope(|scope| {
@@ -131,7 +114,7 @@ fn upgrade_under_writes(release: &str) {
                 make_leader(&cluster, *leader);
                 all_serve(&cluster, &format!("{at}-{leader}"));
                 if *leader == at {
-                    check_states(&cluster.agents[at], if has_same_level { 3 } else { at + 1 });
+                    check_states(&cluster.agents[at]);
                 }
             }
         }
@@ -147,46 +130,6 @@ fn upgrade_under_writes(release: &str) {
             cluster.agents[CLIENT].get("/v1/kv/k/?recurse")
         );
     }
-}
-
-#[test]
-fn tokens_hold_through_an_upgrade_and_mesh_fields_wait_for_the_last_server() {
-    let Some((mut cluster, _)) = old_cluster(OLDER, acl::enable) else { return };
-    let token = Token::new(&cluster.agents[0], "app", r#"key "a" { policy = "read" }"#);
-    let upgrade = |cluster: &mut Cluster, at| {
-        restart(cluster, at, &program());
-        for agent in &cluster.agents {
-            let statuses = || ["/v1/kv/a", "/v1/kv/b"].map(|it| token.get(agent, it).status);
-            wait_for("the token has its rights", || (statuses() == [404, 403]).then_some(()));
-        }
-    };
-    [CLIENT, 0, 1].into_iter().for_each(|at| upgrade(&mut cluster, at));
-    let row = |cluster: &Cluster, name: &str| {
-        cluster.agents[0].get(&format!("/v1/health/service/{name}")).get(0).cloned()
-    };
-    let outside =
-        json!({"Node": "x", "Address": "a", "Service": {"Service": "x", "Kind": "mesh-gateway"}});
-    for (leader, at, name) in [(0, CLIENT, "a"), (2, 1, "b")] {
-        make_leader(&cluster, leader);
-        assert_ne!(cluster.agents[at].put("/v1/catalog/register", &outside).status, 200);
-        let check = json!({"TCP": "127.0.0.1:9", "Interval": "1h"});
-        let service = json!({"Name": name, "Kind": "mesh-gateway", "Check": check});
-        acl::ok(&cluster.agents[at].put("/v1/agent/service/register", &service));
-        let row = wait_for("the service is synced", || row(&cluster, name));
-        assert_eq!(
-            (&row["Service"]["Kind"], &row["Checks"][1]["Interval"]),
-            (&Value::Null, &json!("1h0m0s"))
-        );
-    }
-    upgrade(&mut cluster, 2);
-    wait_for("the catalog takes a kind", || {
-        (cluster.agents[0].put("/v1/catalog/register", &outside).status == 200).then_some(())
-    });
-    // A start stands in for the next full sync.
-    restart(&mut cluster, CLIENT, &program());
-    wait_for("its kind is synced", || {
-        row(&cluster, "a").filter(|it| it["Service"]["Kind"] == "mesh-gateway")
-    });
 }
 
 #[test]
@@ -236,62 +179,6 @@ fn open_three_servers(fixture: &str) {
         wait_for("it follows", || (agent.get("/v1/kv/new?raw&stale") == 1).then_some(()));
         assert_acls_of_fixture(agent);
     }
-}
-
-#[test]
-fn checks_are_synced_without_their_timing_until_a_server_knows_it() {
-    let Some((mut cluster, _)) = old_cluster(OLDEST, |_| {}) else { return };
-    restart(&mut cluster, CLIENT, &program());
-    let check = json!({"TCP": "127.0.0.1:9", "Interval": "1h", "Timeout": "2s"});
-    let service = json!({"Name": "web", "Check": check});
-    assert_eq!(cluster.agents[CLIENT].put("/v1/agent/service/register", &service).status, 200);
-    let row = |cluster: &Cluster| cluster.agents[0].get("/v1/health/checks/web")[0].clone();
-    wait_for("the check is synced", || (row(&cluster)["Type"] == "tcp").then_some(()));
-    assert_eq!(row(&cluster)["Interval"], Value::Null);
-
-    (0..=CLIENT).for_each(|at| restart(&mut cluster, at, &program()));
-    wait_for("its timing is synced", || (row(&cluster)["Interval"] == "1h0m0s").then_some(()));
-    let row = row(&cluster);
-    assert_eq!((&row["Timeout"], &row["Definition"]), (&json!("2s"), &json!({})));
-}
-
-#[test]
-fn a_restore_leaves_no_server_without_restore_steps_with_another_state() {
-    let Some((mut cluster, old)) = old_cluster(OLDEST, |_| {}) else { return };
-    let keys = some_keys(&cluster.agents[0], "k/");
-    let backup = ask(&cluster.agents[0], "/v1/snapshot").body;
-    let restore = |cluster: &Cluster, through: usize| {
-        write_with_retry(&cluster.agents[through], "k/later");
-        wait_for("a restore", || {
-            let answer =
-                call(cluster.agents[through].ip, ("PUT", "/v1/snapshot"), &[], Some(&backup));
-            answer.ok().filter(|answer| answer.status == 200)
-        });
-        cluster.running().for_each(|agent| wait_for_local_keys(agent, "k/", &keys));
-    };
-    for at in [0, 1] {
-        restart(&mut cluster, at, &program());
-    }
-    for (leader, through) in [(0, 1), (0, CLIENT), (2, 1)] {
-        make_leader(&cluster, leader);
-        restore(&cluster, through);
-    }
-    // The running servers do not know that the stopped one is old, so they restore in steps.
-    cluster.kill(&[0, 1, 2]);
-    for at in [0, 1] {
-        cluster.agents[at].start();
-    }
-    restore(&cluster, 0);
-    write_with_retry(&cluster.agents[0], "after");
-    assert_eq!(cluster.agents[2].program, old);
-    cluster.agents[2].start();
-    logs(&cluster.agents[0], &["srv-3", "upgrade it"]);
-    assert_eq!(cluster.agents[2].get("/v1/kv/after?keys&stale"), Value::Null);
-    restart(&mut cluster, 2, &program());
-    wait_for("it follows", || {
-        (cluster.agents[2].get("/v1/kv/after?keys&stale") == json!(["after"])).then_some(())
-    });
-    wait_for_local_keys(&cluster.agents[2], "k/", &keys);
 }
 
 #[test]

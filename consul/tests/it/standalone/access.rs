@@ -27,6 +27,8 @@ fn status(stream: &mut TcpStream, request: &str) -> u16 {
     String::from_utf8_lossy(&start[9..]).parse().unwrap()
 }
 
+const RESPONSE_FRAME: u8 = 5;
+
 #[derive(Debug, Deserialize)]
 enum RpcResponse {
     Api(api::Reply),
@@ -34,7 +36,7 @@ enum RpcResponse {
     Done(Result<(), String>),
 }
 
-/// Calls port 8300 as a client agent of the first protocol level does.
+/// Calls port 8300 as a client agent of 0.1.7 does.
 fn rpc(agent: &Agent, what: &Value, is_last: bool) -> RpcResponse {
     let encoded = |value: Value| {
         let mut bytes = Vec::new();
@@ -42,7 +44,9 @@ fn rpc(agent: &Agent, what: &Value, is_last: bool) -> RpcResponse {
         bytes
     };
     let length = |bytes: &[u8]| u32::try_from(bytes.len()).unwrap().to_le_bytes();
-    let hello = encoded(json!({"id": 0, "name": "c", "node_id": "", "cluster": null, "expect": 0}));
+    let hello = encoded(
+        json!({"id": 0, "name": "c", "node_id": "", "cluster": null, "expect": 0, "level": 9}),
+    );
     let call = [&[0; 8][..], &encoded(json!({"what": what, "is_last": is_last}))].concat();
     let mut stream = connect(agent, 8300);
     stream
@@ -58,8 +62,13 @@ fn rpc(agent: &Agent, what: &Value, is_last: bool) -> RpcResponse {
     let number = |bytes: &[u8]| u32::from_le_bytes(bytes[..4].try_into().unwrap()) as usize;
     let handshake = number(&read(12)[8..]);
     read(handshake);
-    let reply = number(&read(5));
-    entry::decode(&read(reply)[8..]).unwrap()
+    loop {
+        let head = read(5);
+        let payload = read(number(&head));
+        if head[4] == RESPONSE_FRAME {
+            return entry::decode(&payload[8..]).unwrap();
+        }
+    }
 }
 
 /// Forwards a request whose context claims that everything is allowed.
@@ -79,16 +88,36 @@ fn forward(agent: &Agent, method: &str, target: &str, body: &str) -> (u16, Bytes
 }
 
 #[test]
+fn a_caller_of_a_release_before_0_1_6_is_told_to_upgrade() {
+    let agent = server();
+    // It begins with the greeting of a client of 0.1.5.
+    let recorded = include_bytes!("../../data/level-8/calls.bin");
+    let (mut stream, mut heard) = (connect(&agent, 8300), Vec::new());
+    stream.write_all(recorded).unwrap();
+    stream.read_to_end(&mut heard).unwrap();
+    let advice = "upgrade all agents to 0.1.7 first";
+    assert!(heard.starts_with(b"uwasa-s\0") && String::from_utf8_lossy(&heard).contains(advice));
+    wait_for("the server logs why", || agent.log().contains(advice).then_some(()));
+}
+
+#[test]
+fn a_leaving_server_of_0_1_7_reads_the_raft_configuration_as_raw_http() {
+    let (status, body) = forward(&server(), "GET", "/v1/operator/raft/configuration", "");
+    let configuration: Value = serde_json::from_slice(&body).unwrap();
+    assert_eq!((status, &configuration["Servers"][0]["Leader"]), (200, &json!(true)));
+}
+
+#[test]
 fn the_server_port_serves_no_agent_endpoints() {
     let agent = server();
     assert_eq!(forward(&agent, "PUT", "/v1/kv/a", "1").0, 200);
-    assert!(forward(&agent, "GET", "/v1/snapshot", "").1.starts_with(b"\x1f\x8b"), "an archive");
     for (method, target) in [
         ("PUT", "/v1/agent/check/register"),
         ("PUT", "/v1/agent/leave"),
         ("PUT", "/v1/agent/reload"),
         ("PUT", "/v1/event/fire/deploy"),
         ("GET", "/v1/agent/self"),
+        ("GET", "/v1/snapshot"),
         ("GET", "/v1/operator/keyring"),
     ] {
         assert_eq!(

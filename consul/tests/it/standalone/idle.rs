@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
-use uwasa_catalog::rpc::Hello;
+use uwasa_catalog::rpc::{Hello, LEVEL};
 use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use crate::support::agent::{Agent, call};
@@ -68,8 +68,9 @@ fn silent_connections_to_both_ports_do_not_use_up_the_descriptors() {
     let mut agent = Agent::new(&json!({"limits": {"http_max_conns_per_client": 0}}), true);
     agent.prefix = ["sh", "-c", "ulimit -n 256 && exec \"$@\"", "sh"].map(str::to_owned).into();
     agent.start().ready();
-    let mut hello = Vec::new();
-    uwasa_catalog::entry::encode(&Hello::default(), &mut hello);
+    let (mut client, mut hello) = (Hello::default(), Vec::new());
+    client.level = LEVEL;
+    uwasa_catalog::entry::encode(&client, &mut hello);
     let length = u32::try_from(hello.len()).unwrap().to_le_bytes();
     let greeting = [&b"uwasa-s\x01"[..], &length, &hello].concat();
     let _silent = [stall(&agent, 8300, 300, &greeting), stall(&agent, 8500, 300, b"")];

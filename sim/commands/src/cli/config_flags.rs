@@ -58,6 +58,7 @@ pub(super) fn announce(
 ) -> Option<Configured> {
     let configured = loaded.map_err(|errors| console.errors(&errors.to_string())).ok()?;
     lines(configured.account.as_ref()).for_each(|line| console.error(line));
+    console.note_retired_keys(&configured.spec);
     Some(configured)
 }
 

@@ -1,10 +1,12 @@
 //! The one writer to standard output and standard error.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 
 use uwasa_core::text::shown;
 use uwasa_sim_report::terminal::{Row, Style};
+use uwasa_sim_scenario::Spec;
 
 use super::wrap::wrap;
 use super::{Exit, paint};
@@ -16,6 +18,8 @@ pub struct Console {
     /// The columns of the terminal; `None` if the output goes elsewhere.
     width: Option<usize>,
     has_colour: bool,
+    /// The notes on retired keys that were printed. A command may load one file several times.
+    retired_notes: BTreeSet<String>,
 }
 
 enum Output {
@@ -54,6 +58,7 @@ impl Console {
             state: Output::Open,
             width: terminal_width(),
             has_colour: has_colour(),
+            retired_notes: BTreeSet::new(),
         }
     }
 
@@ -78,6 +83,15 @@ impl Console {
         for text in style.select(rows) {
             let lines = paint::lines(&text, self.width.unwrap_or(usize::MAX), self.has_colour);
             lines.iter().for_each(|line| self.raw(line));
+        }
+    }
+
+    /// Says once, on standard error, that a scenario names retired keys.
+    pub(crate) fn note_retired_keys(&mut self, spec: &Spec) {
+        if let Some(note) = spec.retired_keys_note()
+            && self.retired_notes.insert(note.clone())
+        {
+            self.error(note);
         }
     }
 

@@ -196,8 +196,11 @@ fn load_all(
 ) -> Option<Vec<Configured>> {
     let config = sets.config.read(program, console)?;
     let loaded: Vec<_> = files.iter().map(|file| config.load(file, &sets.sets)).collect();
-    for errors in loaded.iter().filter_map(|result| result.as_ref().err()) {
-        console.errors(&errors.to_string());
+    for result in &loaded {
+        match result {
+            Ok(configured) => console.note_retired_keys(&configured.spec),
+            Err(errors) => console.errors(&errors.to_string()),
+        }
     }
     loaded.into_iter().collect::<Result<Vec<_>, _>>().ok()
 }

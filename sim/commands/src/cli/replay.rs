@@ -136,6 +136,7 @@ fn replay_capsule(
             return Exit::Input;
         }
     };
+    console.note_retired_keys(&spec);
     let (scenario, trial) =
         (spec.root(), Trial::of(&spec, program.plugin, capsule.seed, capsule.invariant == REPLAY));
     let row = |label: &str, text: &str| format!("  {label:<16} {text}");

@@ -64,6 +64,9 @@ pub(super) fn shrink(args: &ShrinkArgs, program: &Program, console: &mut Console
             return Exit::Input;
         }
     };
+    if let Ok(spec) = Spec::parse(&capsule.runnable_scenario(), &args.file, &[]) {
+        console.note_retired_keys(&spec);
+    }
     let out = args.out.clone().unwrap_or_else(|| beside(&args.file));
     let folder = out.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
     if let Err(error) = folder::check(folder) {

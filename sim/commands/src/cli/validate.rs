@@ -26,6 +26,7 @@ pub(super) fn validate(args: &ValidateArgs, program: &Program, console: &mut Con
     for file in &args.files {
         match config.load(file, &args.sets.sets) {
             Ok(Configured { spec, account, .. }) => {
+                console.note_retired_keys(&spec);
                 let scenario = spec.root();
                 console.line(format!(
                     "{}: fine ({}, {}, {}, {}, config {:016x})",

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use uwasa_core::time::SECOND;
-use uwasa_server_types::LEVEL;
 
 use super::actions::{hosts, instances};
 use super::{ActionKind, Around, Edit, Servers};
@@ -16,9 +15,6 @@ const BURST: u64 = 1_000;
 const LIFETIME: Nanos = 72 * 3_600 * SECOND;
 /// A client looks at its certificate once a second, and renews it with 30 % of its lifetime left.
 const LIFETIME_MIN: Nanos = 10 * SECOND;
-/// The protocol level from which servers store a CA.
-const CA_LEVEL: u32 = 8;
-const _: () = assert!(CA_LEVEL <= LEVEL);
 
 /// The default has none of them.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -139,10 +135,6 @@ pub(super) fn check(
     if servers.federation.is_some() && *guards != Guards::default() {
         let keys = "agent.limits, agent.auto_encrypt and acl.agent_tokens";
         refuse(format!("{keys} are simulated only in a single datacenter: remove them"));
-    }
-    let mut levels = servers.overrides().filter_map(|it| it.level);
-    if guards.certificate_lifetime.is_some() && levels.any(|it| it < CA_LEVEL) {
-        refuse(format!("auto_encrypt needs level {CA_LEVEL}: raise the `level` of `reconfigure`"));
     }
     if !guards.has_agent_tokens {
         if let Some(name) = guards.services_with_tokens.first() {

@@ -1,17 +1,12 @@
 //! Faults of Raft's surroundings, and what operators do to servers.
 
 use uwasa_core::time::{MILLISECOND, SECOND};
-use uwasa_server_types::LEVEL;
 
 use super::read::{SERVERS_MAX, election_timeout};
-use super::{ActionKind, Around, Servers};
+use super::{ActionKind, Around};
 use crate::field::{Field, Table};
 use crate::problem::Problems;
-use crate::{Nanos, NodeIndex};
-
-/// The lowest protocol level with typed requests.
-const LEVEL_MIN: u64 = 2;
-const ACL_LEVEL: u32 = 4;
+use crate::{Nanos, NodeIndex, retired};
 
 /// What `delay_raft` does to the Raft messages from and to its hosts.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,9 +33,6 @@ pub struct Overrides {
     pub election: Option<Nanos>,
     #[doc(hidden)]
     pub bootstrap_expect: Option<u32>,
-    /// The protocol level that the agent announces.
-    #[doc(hidden)]
-    pub level: Option<u32>,
 }
 
 impl Overrides {
@@ -51,7 +43,6 @@ impl Overrides {
             server: self.server.or(earlier.server),
             election: self.election.or(earlier.election),
             bootstrap_expect: self.bootstrap_expect.or(earlier.bootstrap_expect),
-            level: self.level.or(earlier.level),
         }
     }
 }
@@ -121,16 +112,6 @@ pub(super) fn read(
     })
 }
 
-/// A leader sends no entries to a server that would skip those of ACLs.
-pub(super) fn check_levels(field: &Field<'_>, servers: &Servers, problems: &mut Problems<'_>) {
-    let has_acls = servers.acl.is_some() || !servers.tokens.is_empty();
-    if let Some(level) =
-        servers.overrides().filter_map(|it| it.level).find(|it| has_acls && *it < ACL_LEVEL)
-    {
-        field.refuse(format!("a server of level {level} has no ACLs: give `reconfigure` level = {ACL_LEVEL} or more"), problems);
-    }
-}
-
 fn switch(key: &'static str, table: &mut Table<'_>, problems: &mut Problems<'_>) -> bool {
     table.field(key).and_then(|it| it.boolean(problems)).unwrap_or(false)
 }
@@ -156,16 +137,17 @@ fn spare(
 
 fn overrides(field: &Field<'_>, table: &mut Table<'_>, problems: &mut Problems<'_>) -> Overrides {
     let before = problems.len();
-    let mut number =
-        |key, low, high| u32::try_from(table.field(key)?.integer(low, high, problems)?).ok();
+    // With only a retired key, the agent restarts with the settings that it has.
+    let has_retired_key = retired::accept("reconfigure", table, problems);
+    let expect = table.field("bootstrap_expect");
     let read = Overrides {
-        bootstrap_expect: number("bootstrap_expect", 0, SERVERS_MAX),
-        level: number("level", LEVEL_MIN, LEVEL.into()),
+        bootstrap_expect: expect
+            .and_then(|it| u32::try_from(it.integer(0, SERVERS_MAX, problems)?).ok()),
         server: table.field("server").and_then(|it| it.boolean(problems)),
         election: table.field("election").and_then(|it| election_timeout(&it, problems)),
     };
-    if read == Overrides::default() && problems.len() == before {
-        let keys = "`server`, `election`, `bootstrap_expect` or `level`";
+    if read == Overrides::default() && !has_retired_key && problems.len() == before {
+        let keys = "`server`, `election` or `bootstrap_expect`";
         field.refuse(format!("changes nothing: add {keys}"), problems);
     }
     read

@@ -93,7 +93,6 @@ pub(crate) fn read(
     let complete = problems.len() == before;
     actions::read(&broken, &operations, &around, chance, &mut servers, problems);
     actions::link_faults(faults, &restarts, &around, &mut servers, problems);
-    super::hazards::check_levels(&field, &servers, problems);
     super::guards::check(&field, &around, &servers, problems);
     servers
         .aimed_faults

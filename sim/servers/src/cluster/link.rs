@@ -65,7 +65,6 @@ impl Cluster {
         if target.is_some_and(|target| self.is_firewalled(host, target.node)) {
             return self.give(host, Task::Input(Input::Closed(id)));
         }
-        let greeting = self.announced(host, greeting);
         let link = self.tcp(context.fabric).dial(ProcessId { host, life }, id, to, greeting);
         if let Some(process) = self.process(host) {
             process.links.insert(id, (link, DIALLER));
@@ -79,10 +78,7 @@ impl Cluster {
         message: Message,
         context: &mut Context<'_>,
     ) {
-        let mut message = super::wire::transcode(message);
-        if let Message::Hello(hello) = message {
-            message = Message::Hello(self.announced(host, hello));
-        }
+        let message = super::wire::transcode(message);
         let Some(&(link, side)) = self.process(host).and_then(|it| it.links.get(&id)) else {
             return self.send_wan(host, id, message);
         };
@@ -130,7 +126,6 @@ impl Cluster {
                 let id = process.agent.accept(&sent, *peer, context.local(host));
                 process.links.insert(id, (link, LISTENER));
                 self.note_accepted(host, (link, id), context);
-                let sent = self.announced(host, sent);
                 return self.tcp(context.fabric).accept(link, id, sent);
             }
             Readable::Accept(..) => None,

@@ -1,12 +1,12 @@
-//! What happens to messages on the server port beyond TCP: their encoding, older protocol levels, firewalls, and Raft
-//! frames that are late or wait for a busy thread.
+//! What happens to messages on the server port beyond TCP: their encoding, firewalls, and Raft frames
+//! that are late or wait for a busy thread.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use uwasa_catalog::agent::{Input, LinkId};
 use uwasa_catalog::entry::ServerId;
-use uwasa_catalog::rpc::{Hello, Message};
+use uwasa_catalog::rpc::Message;
 use uwasa_sim_engine::fact::ServerFact;
 use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex};
 
@@ -36,12 +36,6 @@ pub(super) fn transcode(message: Message) -> Message {
 }
 
 impl Cluster {
-    /// The greeting of a host, with the protocol level that it is configured to announce.
-    pub(super) fn announced(&self, host: NodeIndex, mut hello: Hello) -> Hello {
-        hello.level = self.hosts[host as usize].overrides.level.unwrap_or(hello.level);
-        hello
-    }
-
     pub(super) fn impair(&mut self, host: NodeIndex, action: u32, begins: bool) {
         let actions = &mut self.hosts[host as usize].impairments;
         actions.retain(|it| *it != action);

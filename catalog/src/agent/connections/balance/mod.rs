@@ -133,12 +133,9 @@ impl Connections<'_> {
         let current = self.shared.links.any(self.now);
         let open = |link: Option<LinkId>| self.shared.links.open(link?);
         let chosen = self.shared.links.named(&name);
-        // During an upgrade, a server that can do less would fail requests that work now.
+        // While ACLs are being switched on, a server without them would fail requests that work now.
         let has_arrived = open(chosen).zip(open(current)).is_some_and(|(new, old)| {
-            new.probed.is_none()
-                && new.leaderless.is_none()
-                && new.level >= old.level
-                && (new.has_acls || !old.has_acls)
+            new.probed.is_none() && new.leaderless.is_none() && (new.has_acls || !old.has_acls)
         });
         if !has_arrived && self.now < until {
             return self.enter(Phase::Trying(name, until), POLL_INTERVAL);

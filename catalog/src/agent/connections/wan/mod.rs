@@ -17,13 +17,11 @@ use super::Connections;
 use crate::agent::io::{CallError, LinkId, Output, WanMember};
 use crate::agent::shared::{HEARTBEAT, Health, Timer, Wan, WanLink};
 use crate::mutant::Mutant;
-use crate::rpc::{Hello, LEVEL, Message};
+use crate::rpc::{Hello, Message};
 
 /// The pause before a link is dialled again: after a failed dial, and after the end of an open link.
 const REDIAL_INTERVAL: u64 = SECOND;
 const RECONNECT_DELAY: u64 = 250 * MILLISECOND;
-/// The protocol level from which a server checks the datacenter of its callers.
-const FEDERATION_LEVEL: u32 = 3;
 
 impl Connections<'_> {
     pub(in crate::agent) fn on_wan_members(&mut self, members: Vec<WanMember>) {
@@ -82,7 +80,7 @@ impl Connections<'_> {
     pub(in crate::agent) fn on_wan_connected(&mut self, id: LinkId, peer: &Hello) {
         let Some(link) = self.shared.wan.links.get_mut(&id) else { return };
         let member = Arc::clone(&link.member);
-        let is_wanted = peer.level >= FEDERATION_LEVEL && peer.datacenter == member.datacenter;
+        let is_wanted = peer.datacenter == member.datacenter;
         if !is_wanted && !self.shared.settings.mutant.is(Mutant::TrustsWanAddress) {
             if !std::mem::replace(&mut link.was_refused, true) {
                 log_refusal(&member, peer);
@@ -90,7 +88,6 @@ impl Connections<'_> {
             self.shared.emit(Output::Close(id));
             return self.on_wan_closed(id);
         }
-        link.level = peer.level;
         if link.open() {
             // The server may have restarted without knowing the pool.
             self.join_wan(&member.name, member.gossip);
@@ -184,9 +181,5 @@ impl Connections<'_> {
 
 fn log_refusal(member: &WanMember, peer: &Hello) {
     let (name, addr) = (&member.name, member.server_addr());
-    if peer.level < FEDERATION_LEVEL {
-        tracing::warn!(target: "agent", "server {name} at {addr} speaks protocol level {}, not {LEVEL}, and gets no requests: upgrade it", peer.level);
-    } else {
-        tracing::warn!(target: "agent", "the server at {addr} belongs to datacenter {:?}, and gets no requests for {name}", peer.datacenter);
-    }
+    tracing::warn!(target: "agent", "the server at {addr} belongs to datacenter {:?}, and gets no requests for {name}", peer.datacenter);
 }

@@ -181,7 +181,6 @@ impl Requests<'_> {
             RpcResponse::Identity(identity) => Ok(identity),
             response => Err(ClusterError::of_response(response)),
         });
-        let found = found.or_else(|error| if error.is_outdated() { Ok(None) } else { Err(error) });
         let is_answered = matches!(found, Ok(_) | Err(ClusterError::Denied(_)));
         self.schedule_refresh(if is_answered { 0 } else { REFRESH_RETRY_INTERVAL });
         let verdict = match found {

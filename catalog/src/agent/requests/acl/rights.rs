@@ -9,7 +9,7 @@ use crate::agent::requests::task::{Origin, Purpose, Task};
 use crate::agent::shared::Open;
 use crate::api;
 use crate::entry::{Change, Guard};
-use crate::rpc::{ACL_LEVEL, Credential, RpcRequest};
+use crate::rpc::{Credential, RpcRequest};
 use crate::server::Failed;
 use crate::store::Store;
 
@@ -95,7 +95,7 @@ impl Requests<'_> {
         (!is_settled).then(|| Guard::of(caller, &self.shared.datacenter)).flatten()
     }
 
-    /// Why a task must not go to a server: it would be carried out unjudged, or not understood.
+    /// Why a task must not go to a server: it would be carried out unjudged.
     pub(in crate::agent) fn check_enforcement(
         &self,
         task: &Task,
@@ -104,10 +104,9 @@ impl Requests<'_> {
     ) -> Result<(), ClusterError> {
         let denies = self.shared.gate.policy() == Some(DefaultPolicy::Deny);
         let is_unjudged = denies && !server.has_acls && !is_public(&task.request);
-        let is_unknown = server.level < ACL_LEVEL && task.request.level() == ACL_LEVEL;
         let is_own =
             matches!(&task.origin, Origin::Own(purpose) if !matches!(purpose, Purpose::Fetch(..)));
-        if (is_unjudged || is_unknown) && !is_own {
+        if is_unjudged && !is_own {
             return Err(Failed::LacksAcls(name.to_owned()).into());
         }
         Ok(())

@@ -43,8 +43,6 @@ pub(in crate::agent) struct WanLink {
     expected_until: Option<Instant>,
     /// Whether it was logged that another server answers at this address.
     pub(in crate::agent) was_refused: bool,
-    /// The protocol level of the server.
-    pub(in crate::agent) level: u32,
 }
 
 impl WanLink {
@@ -57,7 +55,6 @@ impl WanLink {
             round_trips: VecDeque::new(),
             expected_until: Some(now.plus_nanos(FIRST_DIAL_WAIT)),
             was_refused: false,
-            level: 0,
         }
     }
 

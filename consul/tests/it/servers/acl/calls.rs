@@ -58,7 +58,6 @@ fn calls() -> Vec<(RpcRequest, bool)> {
     }
     let removal = Deregistration { node: "n".into(), service_id: None, check_id: None };
     all.extend([
-        (RpcRequest::Http(Tunnelled::get("/v1/snapshot", &context)), true),
         (RpcRequest::Apply(Change::Deregister(removal)), true),
         (RpcRequest::Nodes(vec!["n".into()]), false),
         (RpcRequest::Backup(BackupCall::Open { stale: true }), true),
@@ -83,7 +82,7 @@ fn the_server_judges_raw_calls_and_does_not_lend_its_default_token() {
     ));
     let state = || ["/v1/kv/?recurse", "/v1/catalog/node/n"].map(|target| server.get(target));
     let before = state();
-    let recorded = include_bytes!("../../../data/level-4/calls.bin");
+    let recorded = include_bytes!("../../../data/level-9/calls.bin");
     let mut stream = TcpStream::connect((server.ip, 8300)).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
     stream.write_all(&recorded[..PREFIX_BYTES + 4 + length(&recorded[PREFIX_BYTES..])]).unwrap();

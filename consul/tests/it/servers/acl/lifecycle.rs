@@ -6,11 +6,8 @@ use std::thread::scope;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
-use uwasa_testkit::wait::wait_for;
 
-use super::super::upgrade::{OLDEST, old_cluster};
-use super::{NONE, ROOT, Token, cluster, enable, ok};
-use crate::support::agent::program;
+use super::{NONE, ROOT, Token, cluster, ok};
 use crate::support::cluster::Cluster;
 
 #[test]
@@ -95,33 +92,4 @@ fn under_allow_the_agent_reports_exactly_what_deny_then_refuses() {
         cluster.settled();
     }
     assert_eq!(statuses(&cluster), [200, 403, 403]);
-}
-
-#[test]
-fn a_cluster_with_a_server_without_acls_refuses_to_enforce_and_says_why() {
-    let Some((mut cluster, _)) = old_cluster(OLDEST, |_| {}) else { return };
-    let upgrade = |cluster: &mut Cluster, at: usize| {
-        cluster.kill(&[at]);
-        cluster.agents[at].program = program();
-        enable(&mut cluster.agents[at]);
-        cluster.start();
-    };
-    (0..2).for_each(|at| upgrade(&mut cluster, at));
-    cluster.leader();
-    wait_for("the refusal names the server", || {
-        let response = cluster.agents[0].send_as("", "PUT", "/v1/acl/bootstrap", &NONE);
-        assert_ne!(response.status, 200);
-        (response.text().contains("ACLs cannot be enforced") && response.text().contains("srv-3"))
-            .then_some(())
-    });
-    assert_ne!(cluster.agents[0].send_as("", "PUT", "/v1/kv/a", &NONE).status, 200);
-    upgrade(&mut cluster, 2);
-    cluster.leader();
-    wait_for("the management token exists", || {
-        cluster.agents[0].get("/v1/acl/token/self").as_object().map(drop)
-    });
-    // The client still runs the old release, and has no token.
-    wait_for("it is refused", || {
-        cluster.agents[3].put("/v1/kv/a", &NONE).text().contains("Permission denied").then_some(())
-    });
 }

@@ -6,9 +6,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 use uwasa_testkit::wait::wait_for;
 
-use super::super::upgrade::{PREVIOUS, make_leader, old_cluster, restart};
 use super::issuer::issuer;
-use super::{NONE, ROOT, cluster, enable, ok};
+use super::{NONE, ROOT, cluster, ok};
 use crate::support::agent::{Agent, Response, call, program};
 
 /// Public keys as `pem` and as a key set, and for each algorithm a JWT of the service `web`.
@@ -189,25 +188,4 @@ fn the_commands_manage_logins_which_pass_through_a_backup_for_consul() {
     assert_eq!(dir.join("token").metadata().unwrap().permissions().mode() & 0o777, 0o600);
     let large = vec![b' '; 1 << 20];
     assert_eq!(call(agent.ip, ("POST", "/v1/acl/login"), &[], Some(&large)).unwrap().status, 403);
-}
-
-#[test]
-fn auth_methods_wait_until_no_server_without_logins_is_left() {
-    let Some((mut cluster, _)) = old_cluster(PREVIOUS, enable) else { return };
-    [0, 3].into_iter().for_each(|at| restart(&mut cluster, at, &program()));
-    for leader in [2, 0] {
-        make_leader(&cluster, leader);
-        wait_for("it is refused for the right reason", || {
-            let response = cluster.agents[3].put("/v1/acl/auth-method", &with_pem());
-            assert_eq!(response.status, 500, "{}", response.text());
-            response.text().contains("not all servers run this version").then_some(())
-        });
-    }
-    (1..3).for_each(|at| restart(&mut cluster, at, &program()));
-    let client = &cluster.agents[3];
-    wait_for("a method", || {
-        (client.put("/v1/acl/auth-method", &with_pem()).status == 200).then_some(())
-    });
-    bind(client);
-    ok(&log_in(client, &identities()["jwts"]["RS256"]));
 }

@@ -33,7 +33,6 @@ const MANUAL: u64 = 9_017;
 /// The label of a draft whose hosts start as a deployment does, and in which no undeclared damage is allowed.
 pub(super) const OPERATIONS_LABEL: &str = "operations";
 pub(super) const COPY_LABEL: &str = "operation: a copy of the cluster joins gossip";
-pub(super) const DIFFERENT_LEVELS: &str = "servers of different levels";
 /// The label of a draft whose faults need snapshots.
 pub(super) const FREQUENT_SNAPSHOTS: &str = "servers with constant snapshots";
 /// The chance of each kind of fault that gossip scenarios have too, in percent.

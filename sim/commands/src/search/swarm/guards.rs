@@ -3,7 +3,7 @@
 use toml::{Table, Value};
 use uwasa_sim_scenario::Nanos;
 
-use super::cluster::{DIFFERENT_LEVELS, OPERATIONS_LABEL, Size};
+use super::cluster::{OPERATIONS_LABEL, Size};
 use super::document::{span, table, texts, whole};
 use super::draft::{Draft, name};
 use super::draw::{Dice, Draws, SECOND};
@@ -56,8 +56,7 @@ pub(super) fn draw(
     }
     let mut dice = draws.of(CERTIFICATES);
     let has_clients = size.nodes > size.servers;
-    let has_certificates =
-        has_clients && !draft.labels.contains(DIFFERENT_LEVELS) && dice.percent(9);
+    let has_certificates = has_clients && dice.percent(9);
     if has_certificates {
         set(top, "agent", "auto_encrypt", certificates(&mut dice, draft).into());
     }

@@ -25,11 +25,6 @@ pub(super) struct Checker {
     suspects: BTreeMap<NodeIndex, Vec<NodeIndex>>,
 }
 
-/// Servers of different protocol levels do not compare their states.
-fn has_one_level(truth: &Truth) -> bool {
-    truth.plan.overrides().all(|it| it.level.is_none())
-}
-
 impl Checker {
     /// Those of these servers whose state is the rarer one; `None` if both are equally common.
     fn minority(&self, servers: impl Iterator<Item = NodeIndex>) -> Option<Vec<NodeIndex>> {
@@ -43,7 +38,7 @@ impl Checker {
 
     fn flaw(&self, began: Nanos, servers: &[Verified], truth: &Truth) -> Option<String> {
         let is_silent = |it: &&Verified| {
-            let served = truth.led_since(it.host).filter(|_| has_one_level(truth));
+            let served = truth.led_since(it.host);
             !it.has_hash
                 && truth.membership.votes(it.host)
                 && servers.iter().filter(|other| other.host == it.host).count() == 1
@@ -72,7 +67,7 @@ impl Checker {
 
     /// Since when the leader has taken other servers for diverged than it should.
     fn wrong_since(&self, truth: &Truth) -> Option<Nanos> {
-        let (leader, led) = truth.stable_leader().filter(|_| has_one_level(truth))?;
+        let (leader, led) = truth.stable_leader()?;
         let (voters, mut since) = (truth.membership.history().next()?, led.max(self.changed_at?));
         for (node, host) in truth.servers().filter(|it| it.1.has_replica || voters.contains(&it.0))
         {

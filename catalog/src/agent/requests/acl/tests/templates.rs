@@ -1,12 +1,10 @@
-//! Templated policies in other datacenters, and with agents that do not know them.
+//! Templated policies in other datacenters.
 
 use serde_json::{Value, json};
-use uuid::Uuid;
 
-use crate::acl::{DefaultPolicy, Object, TEMPLATES};
+use crate::acl::Object;
 use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT, SECONDARY};
 use crate::agent::requests::task::Purpose;
-use crate::api::{AclMutation, AclWrite, Operation, Request, TokenDraft};
 use crate::entry::AclChange;
 use crate::store::Acls;
 
@@ -50,42 +48,6 @@ fn an_unknown_template_and_a_variable_with_syntax_are_refused_by_name() {
 }
 
 #[test]
-fn an_older_agent_cannot_drop_the_templates_of_a_write() {
-    let mut net = Net::new();
-    let secret = token(&mut net, &json!({"TemplatedPolicies": [link("builtin/dns", "", &[])]}));
-    let acls = acls(&mut net, PRIMARY);
-    let stored = &acls.token_by_secret(&secret).unwrap().object;
-    let kept = Some(stored.grants.templates.clone());
-    for (templates, is_valid, level) in
-        [(None, false, 4), (Some(Vec::new()), true, 4), (kept, true, 8)]
-    {
-        let mut draft = TokenDraft::default();
-        draft.links.templates = templates;
-        let write = AclWrite(Box::new(AclMutation::Token { id: Some(stored.accessor), draft }));
-        assert_eq!(write.prepare(&acls, (None, 0), &mut Uuid::nil).is_ok(), is_valid);
-        assert_eq!(Request::new(Operation::Acl(write)).level(), level);
-    }
-}
-
-#[test]
-fn synthetic_policies_have_the_rules_of_their_templates() {
-    let mut net = Net::new();
-    let links = TEMPLATES.each_ref().map(|it| link(it.name, "a", &["dc2"]));
-    let secret = token(&mut net, &json!({"TemplatedPolicies": links}));
-    let real = acls(&mut net, PRIMARY);
-    let synthetic = real.with_synthetic_policies();
-    assert!(synthetic.all_tokens().all(|row| row.object.grants.templates.is_empty()));
-    for (datacenter, count) in [("dc1", 0), ("dc2", TEMPLATES.len())] {
-        let rules = |acls: &Acls| {
-            let token = &acls.token_by_secret(&secret).unwrap().object;
-            let sets = acls.identity(token, datacenter, DefaultPolicy::Allow).sets;
-            Vec::from_iter(sets.iter().map(|set| json!(set)["rules"].take()))
-        };
-        assert_eq!((rules(&real).len(), rules(&real)), (count, rules(&synthetic)));
-    }
-}
-
-#[test]
 fn an_upgraded_secondary_replaces_its_synthetic_policies() {
     let mut net = Net::new();
     net.ok(
@@ -96,12 +58,14 @@ fn an_upgraded_secondary_replaces_its_synthetic_policies() {
     );
     let mut counts = Vec::new();
     net.pass(2);
-    let old = acls(&mut net, PRIMARY).with_synthetic_policies();
-    let policies = old.policies.all().map(|row| Object::Policy(row.object.clone()));
-    let objects = policies.chain(old.roles.all().map(|row| Object::Role(row.object.clone())));
+    // What a primary of 0.1.7 has sent while this datacenter could not store templated policies.
+    let mut role = acls(&mut net, PRIMARY).roles.named("r").unwrap().object.clone();
+    let policy = role.grants.templates.pop().unwrap().synthetic();
+    role.grants.policies.push(policy.id);
+    let objects = vec![Object::Policy(policy), Object::Role(role)];
     net.agent(SECONDARY)
         .requests()
-        .propose_own(Purpose::AclDuty, AclChange::Replace(Vec::new(), objects.collect()));
+        .propose_own(Purpose::AclDuty, AclChange::Replace(Vec::new(), objects));
     for seconds in [1, 70] {
         net.pass(seconds);
         let acls = acls(&mut net, SECONDARY);

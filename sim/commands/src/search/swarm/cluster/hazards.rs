@@ -95,16 +95,15 @@ fn reconfigure(dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
     let (at, until) = window(dice, draft, 2_000, 10_000);
     let who = ("reconfigure", Value::from(name(dice.index(size.servers))));
     let (label, change) = match dice.number(0, 2) {
-        0 => {
-            ("servers with different timeouts", ("election", span(dice.pick(&[1, 3]) * SECOND / 2)))
-        }
         1 if size.servers > 2 => {
             if dice.percent(50) {
                 draft.fault(until, [who.clone(), ("server", true.into())]);
             }
             ("server becomes a client", ("server", false.into()))
         }
-        _ => (super::DIFFERENT_LEVELS, ("level", whole(dice.number(4, 5)))),
+        _ => {
+            ("servers with different timeouts", ("election", span(dice.pick(&[1, 3]) * SECOND / 2)))
+        }
     };
     draft.labels.insert(label);
     draft.fault(at, [who, change]);

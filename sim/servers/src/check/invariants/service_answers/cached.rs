@@ -45,8 +45,7 @@ impl Followed {
         }
         let may_need_server = max_stale.is_some()
             || is_dns && plan.views.dns_max_age > 0
-            || plan.token_ttl().is_some()
-            || plan.overrides().any(|it| it.level.is_some());
+            || plan.token_ttl().is_some();
         let is_followed = last.is_some_and(|(last, time)| {
             at - last < time && freshness.is_punctual(node, last.saturating_sub(SECOND), truth)
         });
