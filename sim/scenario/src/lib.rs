@@ -30,6 +30,7 @@ mod parse;
 mod peers;
 mod problem;
 pub mod recordings;
+mod retired;
 mod sampling;
 mod script;
 mod select;
