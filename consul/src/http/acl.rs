@@ -29,7 +29,9 @@ pub(super) async fn admit(
     let caller = match need {
         Need::Nothing => return Ok(Authorizer::default()),
         Need::Cluster(_) => agent.driver.identify_for_cluster(token).await,
-        Need::Rows | Need::Own(_) | Need::Local(_) => agent.driver.identify(token).await,
+        Need::Rows | Need::Own(_) | Need::Local(_) | Need::Both(..) => {
+            agent.driver.identify(token).await
+        }
     };
     let caller = caller.map_err(|error| refusal(&error))?;
     need.check(&caller)?;

@@ -48,7 +48,7 @@ pub enum AclRead {
         access: Access,
         name: String,
     },
-    /// An encoded [`AclCopy`].
+    /// An encoded `AclCopy`.
     Copy {
         since: u64,
         with_tokens: bool,

@@ -536,6 +536,7 @@ impl Cluster {
             }
             Output::Save(name, content) => _ = it.disk.files().replace(name, content.as_bytes()),
             Output::Server(_) => unreachable!("the agent keeps its server"),
+            Output::Stranded => unreachable!("no simulated server is one of Consul's"),
         }
     }
 
