@@ -22,7 +22,7 @@ from pathlib import Path
 
 # ruff: noqa: E402
 sys.dont_write_bytecode = True  # The directory belongs to the sources.
-sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e/harness"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/e2e/harness"))
 
 from processes import Process, Workspace, workspace
 from waiting import exit_on_signals, wait

@@ -10,7 +10,7 @@ from statistics import median
 
 # ruff: noqa: E402
 sys.dont_write_bytecode = True  # The directory belongs to the sources.
-sys.path.append(str(Path(__file__).resolve().parents[1] / "e2e/harness"))
+sys.path.append(str(Path(__file__).resolve().parents[1] / "tests/e2e/harness"))
 
 from browser import Browser
 from processes import positive, workspace

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the share of the lines of `core` and `catalog` that `sim swarm` runs, and lists the others in
+# Prints the share of the lines of `core` and `consul/core` that `sim swarm` runs, and lists the others in
 # target/swarm-coverage/unreached.txt. It fails if more than half of a file is unreached and benches/swarm-exempt.txt gives no
 # reason. It needs the LLVM tools of rustc's version, such as Debian's llvm-22.
 #   benches/swarm-coverage.sh [SCENARIOS]
@@ -25,7 +25,7 @@ seq 1 "$each" "$((each * jobs))" |
   echo "some scenarios failed: see $out/swarm.txt"
 "llvm-profdata-$llvm" merge --sparse "$out"/profiles/*.profraw --output "$out/all.profdata"
 
-"llvm-cov-$llvm" export --format lcov --skip-functions --instr-profile "$out/all.profdata" "$out/release/sim" core catalog |
+"llvm-cov-$llvm" export --format lcov --skip-functions --instr-profile "$out/all.profdata" "$out/release/sim" core consul/core consul/types |
   awk -F '[:,]' -v root="$PWD/" -v list="$out/unreached.txt" -v files="$out/files.txt" '
     /^SF:/ {
       file = substr($0, 4 + length(root))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::Value;
-use uwasa_config_serf::serf::json;
+use uwasa_agent_config::serf::json;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::keyring::{KEYS_MAX, Key, Keyring};
 pub use uwasa_driver::driver::write_keyring as write;

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use serde_json::Value;
-use uwasa_config_serf::serf::json;
+use uwasa_agent_config::serf::json;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::tags::Tags;
 

@@ -13,7 +13,7 @@ from statistics import median
 
 # ruff: noqa: E402
 sys.dont_write_bytecode = True  # The directory belongs to the sources.
-sys.path.append(str(Path(__file__).resolve().parents[2] / "e2e/harness"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests/e2e/harness"))
 
 from agents import network
 from browser import Browser

@@ -10,7 +10,7 @@ use hyper::header::CONTENT_ENCODING;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
 use tokio::time::timeout;
-use uwasa_catalog::jwt::{self, Key, KeySet, KeySource, Material, Unusable};
+use uwasa_consul_core::jwt::{self, Key, KeySet, KeySource, Material, Unusable};
 use x509_parser::oid_registry::{OID_EC_P256, OID_NIST_EC_P384, OID_SIG_ED25519};
 use x509_parser::prelude::{FromDer as _, SubjectPublicKeyInfo, X509Certificate};
 use x509_parser::public_key::PublicKey;

@@ -1,7 +1,7 @@
 //! An agent for service discovery, health checks, DNS, the KV store and locks, compatible with HashiCorp Consul's, on
 //! Uwasa's gossip core.
 //!
-//! `uwasa-catalog` holds the state and makes the decisions; this package does the I/O: sockets, files, processes and
+//! `uwasa-consul-core` holds the state and makes the decisions; this package does the I/O: sockets, files, processes and
 //! timers. Its top-level modules form layers without an import cycle; only `daemon` knows all parts of an agent.
 
 mod agent;

@@ -7,7 +7,7 @@ use uwasa_core::command::{Command, OpError};
 use uwasa_core::msg::serf::QueryResponse;
 use uwasa_core::wire::serf::query_response_len;
 
-use super::{Agent, AgentError, errors};
+use super::{AgentError, AgentHandle, errors};
 use crate::answer::Answer;
 use crate::event::QueryId;
 use crate::task;
@@ -23,7 +23,7 @@ pub(crate) enum Delivery {
     TooLate,
 }
 
-impl Agent {
+impl AgentHandle {
     /// Answers a query that came as an event.
     ///
     /// # Errors

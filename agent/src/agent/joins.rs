@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use uwasa_core::collections::Order as _;
 
 use super::lookup::{self, Expanded};
-use super::{Agent, AgentError, Joined, addresses, errors};
+use super::{AgentError, AgentHandle, Joined, addresses, errors};
 use crate::driver::Request;
 use crate::event::MemberStatus;
 use crate::go::names;
@@ -22,7 +22,7 @@ struct Outcome {
     refused: Option<AgentError>,
 }
 
-impl Agent {
+impl AgentHandle {
     /// Joins by way of addresses as users write them (`ip`, `ip:port`, `host`, `name/addr`, …).
     pub async fn join(&self, addresses: &[String], replay: bool) -> Joined {
         logged(addresses, replay, self.try_join(addresses, replay)).await

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use uwasa_core::command::{Command, KeyOp, OpError, Reply};
 use uwasa_core::keyring::Keyring;
 
-use super::{Agent, AgentError, KeyOutcome, KeyRequest, errors};
+use super::{AgentError, AgentHandle, KeyOutcome, KeyRequest, errors};
 use crate::go;
 
-impl Agent {
+impl AgentHandle {
     /// The current keys of this node; `None` once it has ended.
     pub async fn keyring(&self) -> Option<Keyring> {
         self.driver.keyring().await

@@ -8,7 +8,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use tokio::time::timeout;
-pub use uwasa_config_serf::join::{Lookup, mentions_lookup, redacted};
+pub use uwasa_agent_config::join::{Lookup, mentions_lookup, redacted};
 use uwasa_platform_runtime::process::{Child, Pipe, Scope, Watchdog};
 
 use super::addresses;

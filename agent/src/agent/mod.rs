@@ -111,7 +111,7 @@ pub struct Settings {
 
 /// A running agent. Clones are handles to the same one; the driver's task is what runs.
 #[derive(Clone, Debug)]
-pub struct Agent {
+pub struct AgentHandle {
     driver: Handle,
     shared: Arc<Shared>,
 }
@@ -131,7 +131,7 @@ struct Shared {
     shutdown: watch::Sender<bool>,
 }
 
-impl Agent {
+impl AgentHandle {
     /// Starts a node and its driver.
     ///
     /// # Errors
@@ -325,7 +325,7 @@ impl Agent {
         self.driver.why(name.to_owned(), local_time).await
     }
 
-    /// Creates the recording and starts the flight recorder. Call it directly after [`Agent::start`].
+    /// Creates the recording and starts the flight recorder. Call it directly after [`AgentHandle::start`].
     ///
     /// # Errors
     /// The file cannot be created.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Agent;
+use super::AgentHandle;
 use crate::driver::PathFault;
 use crate::event::MemberStatus;
 use crate::task;
@@ -10,7 +10,7 @@ use crate::task;
 /// Members that are tested at once. Their acks fit the socket buffer.
 const AT_ONCE: usize = 64;
 
-impl Agent {
+impl AgentHandle {
     /// The live members that do not answer a datagram of full size, or over TCP, each with what fails.
     pub(crate) async fn test_paths(&self) -> BTreeMap<String, String> {
         let mut members = self.members().await;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::CollectTree as _;
 
-use super::{Agent, Stats};
+use super::{AgentHandle, Stats};
 use crate::driver::Request;
 use crate::task;
 
@@ -20,7 +20,7 @@ pub(crate) struct Census {
     pub(crate) is_mass_failure: bool,
 }
 
-impl Agent {
+impl AgentHandle {
     /// How many members there are, and how much waits. Nothing once the agent is shut down.
     pub(crate) async fn census(&self) -> Option<Census> {
         let (info, statuses) = self.driver.ask(Request::Census).await?;

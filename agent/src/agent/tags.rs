@@ -8,10 +8,10 @@ use uwasa_core::command::{Command, OpError};
 use uwasa_core::tags::Tags;
 use uwasa_core::wire;
 
-use super::{Agent, AgentError, errors};
+use super::{AgentError, AgentHandle, errors};
 use crate::tags_file;
 
-impl Agent {
+impl AgentHandle {
     /// Removes the tags `delete`, then sets the tags `set`. The tags file is written first.
     ///
     /// # Errors

@@ -28,7 +28,7 @@ fn sockets() -> (UdpSocket, TcpListener) {
     }
 }
 
-fn agent(name: &str, snapshot: Option<PathBuf>) -> Agent {
+fn agent(name: &str, snapshot: Option<PathBuf>) -> AgentHandle {
     let (udp, tcp) = sockets();
     let options = Options { trace: true, snapshot: snapshot.is_some(), ..Options::local() };
     let start = Start {
@@ -39,10 +39,10 @@ fn agent(name: &str, snapshot: Option<PathBuf>) -> Agent {
         snapshot,
         keyring_file: None,
     };
-    Agent::start(start, Settings::default()).unwrap()
+    AgentHandle::start(start, Settings::default()).unwrap()
 }
 
-async fn wait_for_members(agent: &Agent, count: usize) {
+async fn wait_for_members(agent: &AgentHandle, count: usize) {
     let all = async {
         while agent.members().await.len() != count {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -150,7 +150,7 @@ async fn an_agent_goes_on_from_its_snapshot() {
 
 /// Asks from `asker` and returns the query as `events` tell it, with what comes of it.
 async fn ask(
-    asker: &Agent,
+    asker: &AgentHandle,
     events: &mut Subscription,
     relay_factor: u8,
 ) -> (QueryId, mpsc::Receiver<QueryRecord>) {

@@ -38,7 +38,7 @@ use std::process::ExitCode;
 use call::print_error;
 pub(crate) use call::{Call, Program};
 use table::Entry;
-use uwasa_config_serf::nearest::nearest;
+use uwasa_agent_config::nearest::nearest;
 
 use crate::hint::Hint;
 

@@ -1,6 +1,6 @@
 //! Names that no member has: what is said of them, and whom they may have meant.
 
-use uwasa_config_serf::nearest::nearest;
+use uwasa_agent_config::nearest::nearest;
 
 use crate::go::quote::quote;
 use crate::rpc::client::Client;

@@ -121,7 +121,7 @@ pub(super) async fn connect(matches: &ArgMatches) -> Result<Client, Stop> {
         .await
         .map_err(|error| Stop::Hinted(format!("{WHAT}: {error}"), Hint::NoAgent(addr.clone())))?;
     Client::start(&addr, wire, &auth).await.map_err(|error| {
-        if error.is_silence() || matches!(error, ClientError::Agent(_)) {
+        if error.is_silence() || matches!(error, ClientError::AgentHandle(_)) {
             failed(WHAT)(error)
         } else {
             Stop::Hinted(format!("{WHAT}: {error}"), Hint::NoRpc(addr.clone()))

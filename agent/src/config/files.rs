@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use uwasa_config_serf::files::{Select, Source, Unread, load};
-use uwasa_config_serf::serf::{decode, invalid_durations, misspelled_keys};
+use uwasa_agent_config::files::{Select, Source, Unread, load};
+use uwasa_agent_config::serf::{decode, invalid_durations, misspelled_keys};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_platform_runtime::files::{Identity, identity};
 

@@ -1,7 +1,7 @@
 //! The flags of `agent`, and what they say as a [`Config`].
 
 use clap::{ArgMatches, Command};
-use uwasa_config_serf::serf::{RENAMED_FLAGS, key};
+use uwasa_agent_config::serf::{RENAMED_FLAGS, key};
 use uwasa_core::collections::Order as _;
 
 use super::Config;
@@ -203,8 +203,8 @@ mod tests {
         ]);
         assert_eq!(flags.config.node_name, "n");
         assert_eq!(flags.config.tags["a"], "d");
-        assert_eq!(flags.config.retry_interval, 60 * uwasa_config_serf::serf::SECOND);
-        assert_eq!(flags.config.handler_timeout, 2 * uwasa_config_serf::serf::SECOND);
+        assert_eq!(flags.config.retry_interval, 60 * uwasa_agent_config::serf::SECOND);
+        assert_eq!(flags.config.handler_timeout, 2 * uwasa_agent_config::serf::SECOND);
         assert_eq!(flags.config.protocol, 4);
         assert!(flags.config.replay_on_join && flags.config.mdns.disable_ipv6);
         assert!(!flags.config.enable_compression);

@@ -1,7 +1,7 @@
 //! The way from the command line to a configuration that has passed the first checks.
 
 use tracing::Level;
-use uwasa_config_serf::serf::{self, settle};
+use uwasa_agent_config::serf::{self, settle};
 
 use super::interface::Interfaces;
 use super::resolve::resolve;
@@ -139,7 +139,7 @@ fn check(config: &Config, interfaces: &Interfaces, problems: &mut Vec<String>) {
 
 #[cfg(test)]
 mod tests {
-    use uwasa_config_serf::serf::SECOND;
+    use uwasa_agent_config::serf::SECOND;
 
     use super::*;
 

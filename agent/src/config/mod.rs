@@ -1,4 +1,4 @@
-//! The agent's configuration: flags and files, merged by Serf's rules. `uwasa-config` has the format of the files.
+//! The agent's configuration: flags and files, merged by Serf's rules. `uwasa-consul-config` has the format of the files.
 
 pub mod address;
 pub(crate) mod files;
@@ -10,5 +10,5 @@ pub(crate) mod resolve;
 pub(crate) use flags::flag_hints;
 pub(crate) use hints::hints;
 pub(crate) use load::{LoadError, Loaded, level, load, log_format};
-pub(crate) use uwasa_config_serf::serf::{Config, changed, positive, summary};
+pub(crate) use uwasa_agent_config::serf::{Config, changed, positive, summary};
 pub use uwasa_driver::interface;

@@ -1,7 +1,7 @@
 //! From texts to what they stand for: addresses, key and profile.
 
 use ipnet::IpNet;
-pub(crate) use uwasa_config_serf::serf::profile;
+pub(crate) use uwasa_agent_config::serf::profile;
 use uwasa_core::config::Options;
 
 use super::Config;

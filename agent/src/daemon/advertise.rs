@@ -10,7 +10,7 @@ use crate::config::interface::Interfaces;
 use crate::event::{AgentEvent, Member};
 use crate::filter::Filter;
 use crate::hint::Hint;
-use crate::{agent::Agent, task};
+use crate::{agent::AgentHandle, task};
 
 /// Events that may wait for the check; it does no waiting of its own.
 const EVENTS: usize = 64;
@@ -126,7 +126,7 @@ pub fn is_public(ip: IpAddr) -> bool {
 }
 
 /// Warns once when another member advertises the address of `agent`.
-pub async fn watch(agent: &Agent) {
+pub async fn watch(agent: &AgentHandle) {
     let filters = Filter::parse_list("member-join,member-update").unwrap_or_default();
     let mut events = agent.subscribe(EVENTS, filters, "address check".to_owned()).await;
     let agent = agent.clone();

@@ -5,7 +5,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::retry::{JoinLoop, JoinRetry, Step};
 use uwasa_core::time::Instant;
 
-use crate::agent::{Agent, Joined, lookup};
+use crate::agent::{AgentHandle, Joined, lookup};
 use crate::config::{Config, positive};
 use crate::go::duration;
 use crate::mdns::Discovery;
@@ -16,7 +16,7 @@ use crate::mdns::Discovery;
 ///
 /// The last attempt that is allowed has failed.
 pub(super) async fn keep_joined(
-    agent: &Agent,
+    agent: &AgentHandle,
     config: &Config,
     discovery: Option<&Discovery>,
 ) -> Result<(), Exhausted> {
@@ -70,7 +70,7 @@ pub(super) async fn keep_joined(
     Ok(())
 }
 
-async fn rejoin(agent: &Agent, seeds: &[String], replay: bool) -> u32 {
+async fn rejoin(agent: &AgentHandle, seeds: &[String], replay: bool) -> u32 {
     let expanded = lookup::expand(seeds).await;
     for failure in &expanded.failures {
         tracing::warn!(target: "agent", "Failed to resolve {failure}");

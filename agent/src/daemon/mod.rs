@@ -17,7 +17,7 @@ use serde_json::Value;
 use tokio::task::spawn_blocking;
 use tracing::{Dispatch, dispatcher};
 
-use crate::agent::Agent;
+use crate::agent::AgentHandle;
 use crate::config::address::Endpoint;
 use crate::config::interface::Interfaces;
 use crate::config::resolve::{Resolved, resolve};
@@ -245,7 +245,7 @@ fn handler_settings(config: &Config) -> HandlerSettings {
 }
 
 async fn discovery(
-    agent: &Agent,
+    agent: &AgentHandle,
     config: &Config,
     bind: Endpoint,
     interfaces: &Interfaces,
@@ -301,7 +301,7 @@ fn facts(config: &Config, resolved: &Resolved, started: &Started) -> Vec<Fact> {
 }
 
 /// Joins before the agent is up; that nobody can be joined is fatal.
-async fn start_join(agent: &Agent, config: &Config, ui: Ui) -> Result<(), String> {
+async fn start_join(agent: &AgentHandle, config: &Config, ui: Ui) -> Result<(), String> {
     if config.start_join.is_empty() {
         return Ok(());
     }
@@ -323,7 +323,7 @@ struct Running<'a> {
     settings_tag: Option<SettingsTag>,
     log: Log,
     ui: Ui,
-    agent: &'a Agent,
+    agent: &'a AgentHandle,
     discovery: Option<&'a Discovery>,
     runner: Runner,
     place: Place,
@@ -426,7 +426,7 @@ impl Running<'_> {
 }
 
 /// Leaves the cluster, unless that takes too long or the user loses patience.
-async fn leave(agent: &Agent, signals: &mut Signals, ui: Ui) -> End {
+async fn leave(agent: &AgentHandle, signals: &mut Signals, ui: Ui) -> End {
     ui.step("Gracefully shutting down agent...");
     let leaver = agent.clone();
     let mut leaving = task::spawn(async move { leaver.leave().await });

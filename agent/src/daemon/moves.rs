@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use uwasa_platform_runtime::interfaces;
 
 use super::bind;
-use crate::agent::Agent;
+use crate::agent::AgentHandle;
 use crate::config::address::Endpoint;
 use crate::config::interface::Interfaces;
 use crate::config::resolve::{Resolved, on_interface};
@@ -84,7 +84,7 @@ pub(super) enum Next {
 
 impl Place {
     /// That of an agent which has just started.
-    pub(super) fn of(agent: &Agent, resolved: &Resolved) -> Self {
+    pub(super) fn of(agent: &AgentHandle, resolved: &Resolved) -> Self {
         let addr = agent.addr();
         // The system may have chosen the port.
         let port = if resolved.bind.port == 0 { addr.port() } else { resolved.bind.port };
@@ -97,7 +97,7 @@ impl Place {
     }
 
     /// Has the agent follow its machine.
-    pub(super) async fn follow(&mut self, agent: &Agent, discovery: Option<&Discovery>) {
+    pub(super) async fn follow(&mut self, agent: &AgentHandle, discovery: Option<&Discovery>) {
         let (bind, addr, sockets) = match self.next(&Interfaces::read()) {
             Next::Stay => return,
             Next::Lost(ip) => {

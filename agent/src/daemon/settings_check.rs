@@ -2,7 +2,7 @@
 
 use uwasa_core::trace::MemberStatus;
 
-use crate::agent::Agent;
+use crate::agent::AgentHandle;
 use crate::config::{Config, summary};
 use crate::event::Member;
 use crate::filter::Filter;
@@ -33,7 +33,7 @@ impl SettingsTag {
     }
 
     /// Warns whenever the set of members with different or missing settings changes.
-    pub(super) async fn watch(self, agent: &Agent) {
+    pub(super) async fn watch(self, agent: &AgentHandle) {
         let kinds = "member-join,member-update,member-leave,member-failed";
         let filters = Filter::parse_list(kinds).unwrap_or_default();
         let mut events = agent.subscribe(EVENTS, filters, "settings check".to_owned()).await;

@@ -10,7 +10,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::wire;
 
 use super::{advertise, bind};
-use crate::agent::{Agent, Figures, Settings, log_restored};
+use crate::agent::{AgentHandle, Figures, Settings, log_restored};
 use crate::config::interface::Interfaces;
 use crate::config::resolve::Resolved;
 use crate::config::{Config, summary};
@@ -25,7 +25,7 @@ use crate::{descriptors, driver};
 #[derive(Debug)]
 pub(super) struct Started {
     /// The agent.
-    pub(super) agent: Agent,
+    pub(super) agent: AgentHandle,
     /// Whether it encrypts.
     pub(super) encrypted: bool,
 }
@@ -147,7 +147,7 @@ fn create(
     };
     let settings =
         Settings { tags_file: path(&config.tags_file), event_handlers: event_handlers(handlers) };
-    let agent = Agent::start(start, settings).map_err(|error| os_text(&error))?;
+    let agent = AgentHandle::start(start, settings).map_err(|error| os_text(&error))?;
     Ok(Started { agent, encrypted })
 }
 

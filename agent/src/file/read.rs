@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use uwasa_config_serf::files;
+use uwasa_agent_config::files;
 use uwasa_platform::encoding;
 use uwasa_platform_runtime::files::{open_nonblocking, wait_readable};
 

@@ -6,7 +6,7 @@
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use uwasa_config_serf::nearest::nearest;
+use uwasa_agent_config::nearest::nearest;
 
 use super::quote::quote;
 use super::{duration as go_duration, integer as go_integer};

@@ -10,6 +10,6 @@ pub mod json;
 pub mod names;
 pub mod regexp;
 
-pub use uwasa_config_serf::go::{base64, quote};
+pub use uwasa_agent_config::go::{base64, quote};
 pub use uwasa_core::duration;
 pub(crate) use uwasa_driver::codec;

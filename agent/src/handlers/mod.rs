@@ -40,7 +40,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use tokio::sync::Semaphore;
 
-use crate::agent::{Agent, AgentError};
+use crate::agent::{AgentError, AgentHandle};
 use crate::answer::Answer;
 use crate::event::{AgentEvent, Member, QueryId};
 use crate::filter::Filter;
@@ -128,7 +128,7 @@ pub(crate) trait Backend: Send + Sync + 'static {
     fn answer_max(&self, query: QueryId) -> usize;
 }
 
-impl Backend for Agent {
+impl Backend for AgentHandle {
     async fn local(&self) -> Member {
         Self::local(self).await
     }
@@ -157,13 +157,17 @@ impl Backend for Agent {
 /// Runs the handlers of one agent. Clones are handles to the same runner.
 #[derive(Clone, Debug)]
 pub(crate) struct Runner {
-    dispatcher: Arc<Dispatcher<Agent>>,
+    dispatcher: Arc<Dispatcher<AgentHandle>>,
 }
 
 impl Runner {
     /// Starts the task that listens to `agent`'s events; it also logs `agent: Received event: …` for each. It ends with
     /// the agent, and with it whatever still waits to be run.
-    pub(crate) async fn start(agent: &Agent, handlers: Vec<Handler>, settings: Settings) -> Self {
+    pub(crate) async fn start(
+        agent: &AgentHandle,
+        handlers: Vec<Handler>,
+        settings: Settings,
+    ) -> Self {
         let dispatcher = Arc::new(Dispatcher::new(agent.clone(), handlers, settings));
         let everything = Filter::parse_list("*").unwrap_or_default();
         let mut events = agent.subscribe(EVENTS, everything, "handlers".to_owned()).await;

@@ -23,7 +23,7 @@ use std::sync::atomic::AtomicBool;
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinHandle;
 
-use crate::agent::Agent;
+use crate::agent::AgentHandle;
 pub use crate::agent::{AgentError, Joined};
 use crate::task;
 
@@ -72,7 +72,7 @@ impl Discovery {
         clippy::unused_async,
         reason = "sockets belong to a runtime: only to be called in one"
     )]
-    pub(crate) async fn start(agent: &Agent, settings: Settings) -> io::Result<Self> {
+    pub(crate) async fn start(agent: &AgentHandle, settings: Settings) -> io::Result<Self> {
         let joiner = agent.clone();
         let replay = settings.replay;
         Self::start_with(agent.name(), settings, move |addresses: Vec<String>| {

@@ -24,7 +24,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::agent::Agent;
+use crate::agent::AgentHandle;
 use crate::go::errors::os_text;
 use crate::sockets;
 use crate::task::spawn;
@@ -95,7 +95,7 @@ impl Telemetry {
     }
 
     /// From now on the page tells Prometheus what this agent says of its cluster. Only the first call counts.
-    pub(crate) fn show(&self, agent: &Agent) {
+    pub(crate) fn show(&self, agent: &AgentHandle) {
         let _ = self.store.agent.set(agent.clone());
     }
 

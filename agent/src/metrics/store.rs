@@ -12,7 +12,7 @@ use metrics::{
 
 use super::dialect::{Dialect, Recent};
 use super::push::{self, Pending};
-use crate::agent::Agent;
+use crate::agent::AgentHandle;
 use crate::log::clock::Wall;
 
 /// Length of an interval in seconds.
@@ -221,7 +221,7 @@ pub(super) struct Store {
     pub(super) host: Option<Box<str>>,
     pushes: Vec<Arc<Pending>>,
     /// Whose cluster Prometheus is told of.
-    pub(super) agent: OnceLock<Agent>,
+    pub(super) agent: OnceLock<AgentHandle>,
     pub(super) dialect: OnceLock<Dialect>,
     state: Mutex<State>,
 }

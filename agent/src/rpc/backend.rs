@@ -12,7 +12,8 @@ use uwasa_core::tags::Tags;
 use uwasa_core::why::Explanation;
 
 use crate::agent::{
-    Agent, AgentError, Delivery, Joined, KeyOutcome, KeyRequest, QueryRecord, Stats, Subscription,
+    AgentError, AgentHandle, Delivery, Joined, KeyOutcome, KeyRequest, QueryRecord, Stats,
+    Subscription,
 };
 use crate::event::{Member, QueryId};
 use crate::filter::Filter;
@@ -31,7 +32,7 @@ pub(super) struct Age {
     pub(super) tasks: usize,
 }
 
-/// The agent as its RPC sessions see it; the methods are those of [`Agent`].
+/// The agent as its RPC sessions see it; the methods are those of [`AgentHandle`].
 pub(super) trait Backend: Clone + Send + Sync + 'static {
     type Lines: Lines;
 
@@ -114,7 +115,7 @@ impl Lines for Monitor {
 /// A running agent and its log.
 #[derive(Clone, Debug)]
 pub(super) struct Running {
-    pub(super) agent: Agent,
+    pub(super) agent: AgentHandle,
     pub(super) log: Log,
 }
 

@@ -316,7 +316,7 @@ impl Client {
             .await?;
         let error = self.answer(seq).await?.error;
         if WITHOUT_BODY.contains(&error.as_str()) {
-            return Err(ClientError::Agent(error));
+            return Err(ClientError::AgentHandle(error));
         }
         let body = self.object().await?;
         Ok(KeyReport { error, ..answers::key_report(&body)? })
@@ -535,7 +535,7 @@ pub fn log_line(record: &[u8]) -> Result<Vec<u8>, DecodeError> {
 }
 
 fn refused(answer: Header) -> Result<(), ClientError> {
-    if answer.error.is_empty() { Ok(()) } else { Err(ClientError::Agent(answer.error)) }
+    if answer.error.is_empty() { Ok(()) } else { Err(ClientError::AgentHandle(answer.error)) }
 }
 
 /// Writes a map of texts; the caller gives them in the order of their keys.

@@ -13,7 +13,7 @@ use super::backend::{Backend, Running};
 use super::listener::{Accepted, Listener, SocketFile};
 use super::session::Session;
 use super::streams::{Connection, Task};
-use crate::agent::Agent;
+use crate::agent::AgentHandle;
 use crate::descriptors;
 use crate::log::Log;
 
@@ -47,7 +47,7 @@ impl Server {
     pub(crate) async fn start(
         addr: &str,
         auth: &str,
-        agent: &Agent,
+        agent: &AgentHandle,
         log: &Log,
     ) -> io::Result<Self> {
         let (listener, file) = Listener::bind(addr).await?;

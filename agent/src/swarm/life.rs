@@ -15,7 +15,7 @@ use super::ledger::{Ledger, Life};
 use super::plan::{self, Plan};
 use super::random;
 use super::traffic::Traffic;
-use crate::agent::{Agent, Settings, Subscription};
+use crate::agent::{AgentHandle, Settings, Subscription};
 use crate::config::address::Endpoint;
 use crate::daemon::bind;
 use crate::driver;
@@ -74,7 +74,7 @@ impl Shared {
 /// An agent that is up.
 #[derive(Debug)]
 pub(super) struct Running {
-    pub(super) agent: Agent,
+    pub(super) agent: AgentHandle,
     life: Life,
     dispatch: Dispatch,
     rpc: Option<Server>,
@@ -136,7 +136,7 @@ fn rpc_addr(plan: &Plan, layout: Layout, seat: usize) -> Option<String> {
     first.or_else(|| plan.rpc.all.then(|| layout.rpc(plan, seat).to_string()))
 }
 
-fn launch(plan: &Plan, name: &str, addr: SocketAddr) -> Result<Agent, String> {
+fn launch(plan: &Plan, name: &str, addr: SocketAddr) -> Result<AgentHandle, String> {
     let bound = bind::bind(Endpoint { ip: Some(addr.ip()), port: addr.port() })?;
     let identity = Identity::new(name, addr).map_err(|error| error.to_string())?;
     let start = driver::Start {
@@ -147,11 +147,11 @@ fn launch(plan: &Plan, name: &str, addr: SocketAddr) -> Result<Agent, String> {
         snapshot: None,
         keyring_file: None,
     };
-    Agent::start(start, Settings::default()).map_err(|error| error.to_string())
+    AgentHandle::start(start, Settings::default()).map_err(|error| error.to_string())
 }
 
 /// Joins, and listens until the agent ends.
-async fn attend(shared: Arc<Shared>, agent: Agent, life: Life) {
+async fn attend(shared: Arc<Shared>, agent: AgentHandle, life: Life) {
     let all = Filter::parse_list("*").unwrap_or_default();
     let mut events = agent.subscribe(EVENTS, all, "swarm".to_owned()).await;
     let members = agent.members().await;
@@ -184,7 +184,7 @@ async fn listen(shared: &Shared, events: &mut Subscription, life: Life) -> bool 
     true
 }
 
-async fn join(shared: &Shared, agent: &Agent, seat: usize) {
+async fn join(shared: &Shared, agent: &AgentHandle, seat: usize) {
     tokio::time::sleep(shared.plan.join_after).await;
     loop {
         let contacts = shared.contacts(seat);

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use rmpv::Value;
-use uwasa_catalog::api::QueryMeta;
-use uwasa_catalog::store::restore::consul::object::{Cause, Object};
+use uwasa_consul_core::api::QueryMeta;
+use uwasa_consul_core::store::restore::consul::object::{Cause, Object};
 use uwasa_core::time::MILLISECOND;
 
 use crate::error::Error;

@@ -1,7 +1,7 @@
 //! Backups and restores. Each has a connection of its own, on which the archive follows one map up to the end of the stream.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use uwasa_catalog::store::restore::consul::object::map;
+use uwasa_consul_core::store::restore::consul::object::map;
 
 use crate::answer::Answer;
 use crate::connection::Transport;

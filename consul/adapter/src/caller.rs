@@ -9,9 +9,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use rmpv::Value;
-use uwasa_catalog::api::{Consistency, Read, Wait};
-use uwasa_catalog::store::restore::consul::object::map;
-use uwasa_catalog::store::restore::consul::values::Fields;
+use uwasa_consul_core::api::{Consistency, Read, Wait};
+use uwasa_consul_core::store::restore::consul::object::map;
+use uwasa_consul_core::store::restore::consul::values::Fields;
 
 use crate::answer::Answer;
 use crate::error::Error;

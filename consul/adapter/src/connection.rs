@@ -13,8 +13,8 @@ use rmpv::Value;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, BufStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::compat::TokioAsyncReadCompatExt as _;
-use uwasa_catalog::api;
-use uwasa_catalog::store::restore::consul::object::map;
+use uwasa_consul_core::api;
+use uwasa_consul_core::store::restore::consul::object::map;
 
 use crate::answer::Answer;
 use crate::caller::Server;

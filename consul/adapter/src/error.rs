@@ -2,9 +2,9 @@
 
 use std::io;
 
-use uwasa_catalog::acl::Denied;
-use uwasa_catalog::api;
-use uwasa_catalog::store::restore::consul::object::Cause;
+use uwasa_consul_core::acl::Denied;
+use uwasa_consul_core::api;
+use uwasa_consul_core::store::restore::consul::object::Cause;
 
 /// What servers put before an error that they pass on.
 const PREFIXES: [&str; 3] = ["rpc error making call: ", "rpc error: ", "raft apply failed: "];

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use uuid::Uuid;
-use uwasa_catalog::api::{self, Extract, Failover, QueryMeta};
-use uwasa_catalog::dns::{self, subject};
-use uwasa_catalog::entry::{PreparedQuery, folded};
-use uwasa_catalog::store::{QueryRow, RowSet};
+use uwasa_consul_core::api::{self, Extract, Failover, QueryMeta};
+use uwasa_consul_core::dns::{self, subject};
+use uwasa_consul_core::entry::{PreparedQuery, folded};
+use uwasa_consul_core::store::{QueryRow, RowSet};
 
 use crate::caller::Caller;
 use crate::error::Error;

@@ -1,9 +1,9 @@
 //! What a server does in its gossip pools for a client: user events, keyring operations and WAN coordinates.
 
 use serde_json::Value as Json;
-use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
-use uwasa_catalog::store::restore::consul::object::{Object, map};
-use uwasa_catalog::store::restore::consul::to_json;
+use uwasa_consul_core::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
+use uwasa_consul_core::store::restore::consul::object::{Object, map};
+use uwasa_consul_core::store::restore::consul::to_json;
 
 use crate::caller::Adapter;
 use crate::error::Error;

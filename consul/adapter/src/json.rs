@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use rmpv::Value;
 use serde_json::Value as Json;
-use uwasa_catalog::acl::format_time;
-use uwasa_catalog::store::restore::consul::object::{Object, map};
-use uwasa_catalog::store::restore::consul::to_json;
+use uwasa_consul_core::acl::format_time;
+use uwasa_consul_core::store::restore::consul::object::{Object, map};
+use uwasa_consul_core::store::restore::consul::to_json;
 use uwasa_core::duration;
 
 /// Fields that are left out while they are unset.

@@ -11,8 +11,8 @@ use futures_util::stream::BoxStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tracing::instrument::WithSubscriber as _;
-use uwasa_catalog::api::{Operation, Request};
-use uwasa_catalog::rpc::{Message, RpcRequest, RpcResponse};
+use uwasa_consul_core::api::{Operation, Request};
+use uwasa_consul_core::rpc::{Message, RpcRequest, RpcResponse};
 
 use crate::caller::Adapter;
 use crate::error::Error;

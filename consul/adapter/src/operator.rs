@@ -1,6 +1,6 @@
 //! The status and operator endpoints.
 
-use uwasa_catalog::api::{Body, Format, Operator};
+use uwasa_consul_core::api::{Body, Format, Operator};
 
 use crate::caller::Caller;
 use crate::error::Error;

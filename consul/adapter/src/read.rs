@@ -2,11 +2,13 @@
 
 use serde_json::json;
 use uuid::Uuid;
-use uwasa_catalog::api::{self, Body, Consistency, Format, Query, Read, Reply, Request, Selection};
-use uwasa_catalog::store::ORIGIN;
-use uwasa_catalog::store::restore::consul::object::map;
-use uwasa_catalog::store::restore::consul::values::Fields;
-use uwasa_catalog::store::restore::consul::{rows, to_json};
+use uwasa_consul_core::api::{
+    self, Body, Consistency, Format, Query, Read, Reply, Request, Selection,
+};
+use uwasa_consul_core::store::ORIGIN;
+use uwasa_consul_core::store::restore::consul::object::map;
+use uwasa_consul_core::store::restore::consul::values::Fields;
+use uwasa_consul_core::store::restore::consul::{rows, to_json};
 
 use crate::answer::Answer;
 use crate::caller::Caller;
@@ -97,7 +99,7 @@ pub(crate) async fn repeat(
 }
 
 /// Only named fields are passed on, because the row has one for the key.
-fn ca_root(it: uwasa_catalog::store::restore::consul::object::Object<'_>) -> serde_json::Value {
+fn ca_root(it: uwasa_consul_core::store::restore::consul::object::Object<'_>) -> serde_json::Value {
     json!({
         "ID": it.text("ID"), "Name": it.text("Name"), "RootCert": it.text("RootCert"), "Active": it.is("Active"),
         "IntermediateCerts": it.texts("IntermediateCerts"), "PrivateKeyType": it.text("PrivateKeyType"),

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use std::sync::LazyLock;
 
 use rmpv::Value;
-use uwasa_catalog::api::Failover;
-use uwasa_catalog::entry::{CRITICAL, Node, PreparedQuery, QueryOptions, Service, folded};
-use uwasa_catalog::store::restore::consul::object::Object;
-use uwasa_catalog::store::restore::consul::rows;
-use uwasa_catalog::store::restore::consul::values::Fields;
-use uwasa_catalog::store::{CheckRow, NodeRow, ORIGIN, ServiceRow, Snapshot, Store};
+use uwasa_consul_core::api::Failover;
+use uwasa_consul_core::entry::{CRITICAL, Node, PreparedQuery, QueryOptions, Service, folded};
+use uwasa_consul_core::store::restore::consul::object::Object;
+use uwasa_consul_core::store::restore::consul::rows;
+use uwasa_consul_core::store::restore::consul::values::Fields;
+use uwasa_consul_core::store::{CheckRow, NodeRow, ORIGIN, ServiceRow, Snapshot, Store};
 
 use crate::answer::Answer;
 use crate::caller::Caller;

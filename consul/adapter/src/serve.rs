@@ -1,11 +1,11 @@
 //! Answers one call of the agent as a server of Uwasa would.
 
 use serde_json::Value as Json;
-use uwasa_catalog::agent::answer_dns;
-use uwasa_catalog::api::{self, Extract, Format, Mutation, Operation, Query, Reply};
-use uwasa_catalog::dns::subject;
-use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, RpcResponse, Staleness};
-use uwasa_catalog::store::RowSet;
+use uwasa_consul_core::agent::answer_dns;
+use uwasa_consul_core::api::{self, Extract, Format, Mutation, Operation, Query, Reply};
+use uwasa_consul_core::dns::subject;
+use uwasa_consul_core::rpc::{DnsQuestion, RpcRequest, RpcResponse, Staleness};
+use uwasa_consul_core::store::RowSet;
 
 use crate::caller::{Adapter, Caller};
 use crate::error::Error;

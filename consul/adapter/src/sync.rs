@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use uwasa_catalog::api::{self, Definitions};
-use uwasa_catalog::entry::{Change, Listeners};
-use uwasa_catalog::store::restore::consul::values;
+use uwasa_consul_core::api::{self, Definitions};
+use uwasa_consul_core::entry::{Change, Listeners};
+use uwasa_consul_core::store::restore::consul::values;
 
 use crate::caller::Caller;
 use crate::error::Error;

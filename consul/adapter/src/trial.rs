@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use uuid::Uuid;
-use uwasa_catalog::api::{self, Reply, RequestContext};
-use uwasa_catalog::http::{self, Parsed};
-use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
+use uwasa_consul_core::api::{self, Reply, RequestContext};
+use uwasa_consul_core::http::{self, Parsed};
+use uwasa_consul_core::rpc::{RpcRequest, RpcResponse};
 
 use crate::acl;
 use crate::caller::Adapter;

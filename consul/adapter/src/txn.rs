@@ -1,12 +1,12 @@
 //! Transactions.
 
 use rmpv::Value;
-use uwasa_catalog::api::{Format, Reply, Step, txn_report};
-use uwasa_catalog::entry::{KeyTest, Operation, RowVerb};
-use uwasa_catalog::store::restore::consul::object::{Object, map};
-use uwasa_catalog::store::restore::consul::rows::key;
-use uwasa_catalog::store::restore::consul::values::Fields;
-use uwasa_catalog::store::{ApplyError, Found, Store};
+use uwasa_consul_core::api::{Format, Reply, Step, txn_report};
+use uwasa_consul_core::entry::{KeyTest, Operation, RowVerb};
+use uwasa_consul_core::store::restore::consul::object::{Object, map};
+use uwasa_consul_core::store::restore::consul::rows::key;
+use uwasa_consul_core::store::restore::consul::values::Fields;
+use uwasa_consul_core::store::{ApplyError, Found, Store};
 
 use crate::caller::Caller;
 use crate::error::Error;
@@ -77,7 +77,7 @@ fn operation(caller: Caller<'_>, step: &Step) -> Result<Value, Error> {
             on_row("Check", *verb, write::check(caller, node, check, Some(&step.definition))?, None)
         }
         Operation::Wrong(why) | Operation::Refused(why) => {
-            return Err(uwasa_catalog::api::Error::Invalid(why.clone()).into());
+            return Err(uwasa_consul_core::api::Error::Invalid(why.clone()).into());
         }
     })
 }

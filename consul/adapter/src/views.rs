@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use uuid::Uuid;
-use uwasa_catalog::acl::{Authorizer, Secret};
-use uwasa_catalog::api::{self, Cursor, DeltaCall, DeltaReply, ExtractReply, Stamp};
-use uwasa_catalog::dns::subject;
-use uwasa_catalog::rpc::RpcResponse;
-use uwasa_catalog::store::{RowSet, Subject};
+use uwasa_consul_core::acl::{Authorizer, Secret};
+use uwasa_consul_core::api::{self, Cursor, DeltaCall, DeltaReply, ExtractReply, Stamp};
+use uwasa_consul_core::dns::subject;
+use uwasa_consul_core::rpc::RpcResponse;
+use uwasa_consul_core::store::{RowSet, Subject};
 
 use crate::acl;
 use crate::caller::Caller;

@@ -2,7 +2,7 @@
 
 use rmp::Marker;
 use rmpv::Value;
-use uwasa_catalog::api;
+use uwasa_consul_core::api;
 
 use crate::error::Error;
 

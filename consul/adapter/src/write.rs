@@ -3,14 +3,14 @@
 use rmpv::Value;
 use serde_json::json;
 use uuid::Uuid;
-use uwasa_catalog::api::{Body, Definitions, Format, Mutation};
-use uwasa_catalog::entry::{
+use uwasa_consul_core::api::{Body, Definitions, Format, Mutation};
+use uwasa_consul_core::entry::{
     Check, CheckDefinition, Deregistration, KeyChange, Listeners, Node, Registration, Service,
     folded,
 };
-use uwasa_catalog::store::restore::consul::object::{map, text_map};
-use uwasa_catalog::store::restore::consul::to_json;
-use uwasa_catalog::store::restore::consul::values::{self, Fields};
+use uwasa_consul_core::store::restore::consul::object::{map, text_map};
+use uwasa_consul_core::store::restore::consul::to_json;
+use uwasa_consul_core::store::restore::consul::values::{self, Fields};
 
 use crate::caller::Caller;
 use crate::error::Error;

@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use uwasa_agent::event::AgentEvent;
 use uwasa_agent::go::base64;
-use uwasa_catalog::acl::{Resource, Secret};
-use uwasa_catalog::agent::{Claim, ClusterError};
-use uwasa_catalog::api::{self, Reply};
-use uwasa_catalog::http::{Event, Response, filtered};
-use uwasa_catalog::local::Local;
 use uwasa_consul_adapter::gossip;
+use uwasa_consul_core::acl::{Resource, Secret};
+use uwasa_consul_core::agent::{Claim, ClusterError};
+use uwasa_consul_core::api::{self, Reply};
+use uwasa_consul_core::http::{Event, Response, filtered};
+use uwasa_consul_core::local::Local;
 use uwasa_core::pattern::TagPattern;
 
 use crate::agent::RunningAgent;

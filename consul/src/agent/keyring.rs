@@ -2,8 +2,8 @@
 
 use futures_util::future::join_all;
 use uwasa_agent::agent::KeyRequest;
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::agent::keyring::{
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::agent::keyring::{
     KeyOp, KeyringOperation, KeyringResult, Next, Pool, PoolReport,
 };
 

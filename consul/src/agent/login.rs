@@ -6,9 +6,9 @@ use std::time::Duration;
 use ring::signature::{self, RsaPublicKeyComponents, UnparsedPublicKey};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
-use uwasa_catalog::agent::Input;
-use uwasa_catalog::jwt::{Algorithm, Material, Signed};
-use uwasa_catalog::login::{Job, Report};
+use uwasa_consul_core::agent::Input;
+use uwasa_consul_core::jwt::{Algorithm, Material, Signed};
+use uwasa_consul_core::login::{Job, Report};
 
 use super::RunningAgent;
 use crate::issuer::load;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use uwasa_agent::event::{self, AgentEvent, MemberEventKind};
 use uwasa_agent::filter::Filter;
 use uwasa_agent::task;
-use uwasa_catalog::agent::pools::is_consul_server;
-use uwasa_catalog::agent::{ConsulServer, Input, Member};
-use uwasa_catalog::entry::Coordinate;
+use uwasa_consul_core::agent::pools::is_consul_server;
+use uwasa_consul_core::agent::{ConsulServer, Input, Member};
+use uwasa_consul_core::entry::Coordinate;
 
 use super::RunningAgent;
 use super::events::Internal;

@@ -18,9 +18,9 @@ use uwasa_agent::agent::AgentError;
 use uwasa_agent::log::Log;
 use uwasa_agent::metrics::Telemetry;
 use uwasa_agent::task;
-use uwasa_catalog::agent::Input;
-use uwasa_catalog::http::{LocalCall, RequestContext, Response};
-use uwasa_catalog::local::{Caller, EditError, Local};
+use uwasa_consul_core::agent::Input;
+use uwasa_consul_core::http::{LocalCall, RequestContext, Response};
+use uwasa_consul_core::local::{Caller, EditError, Local};
 use uwasa_core::time::Instant;
 
 use crate::config::Config;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use uwasa_agent::task;
-use uwasa_catalog::local::{Edit, EditError, Item, Record};
+use uwasa_consul_core::local::{Edit, EditError, Item, Record};
 
 use super::RunningAgent;
 use crate::clock::wall;

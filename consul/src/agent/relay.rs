@@ -6,11 +6,11 @@
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use uwasa_catalog::acl::{Resource, Right, Secret};
-use uwasa_catalog::agent::ClusterError;
-use uwasa_catalog::agent::keyring::KeyOp;
-use uwasa_catalog::http::Event;
-use uwasa_catalog::rpc::{GossipCall, RpcRequest, RpcResponse};
+use uwasa_consul_core::acl::{Resource, Right, Secret};
+use uwasa_consul_core::agent::ClusterError;
+use uwasa_consul_core::agent::keyring::KeyOp;
+use uwasa_consul_core::http::Event;
+use uwasa_consul_core::rpc::{GossipCall, RpcRequest, RpcResponse};
 use uwasa_core::rng::Rng;
 use uwasa_core::wire::seal::Sealer;
 

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use uwasa_agent::file::{ReadError, read_bytes, remove_leftovers, write_secret};
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::agent::{AgentTokens, Input, RequestId};
-use uwasa_catalog::http::TokenKind;
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::agent::{AgentTokens, Input, RequestId};
+use uwasa_consul_core::http::TokenKind;
 use uwasa_platform::encoding::decode;
 
 use super::RunningAgent;

@@ -9,7 +9,7 @@ use uwasa_agent::agent::AgentError;
 use uwasa_agent::event::{self, MemberStatus};
 use uwasa_agent::filter::Filter;
 use uwasa_agent::task;
-use uwasa_catalog::agent::{Input, WanMember};
+use uwasa_consul_core::agent::{Input, WanMember};
 use uwasa_core::collections::Order as _;
 use uwasa_core::coordinate::Coordinate;
 

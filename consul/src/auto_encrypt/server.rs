@@ -7,11 +7,11 @@ use std::time::{Duration, SystemTime};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use uwasa_catalog::acl::{ANONYMOUS_SECRET, Denied, Secret};
-use uwasa_catalog::agent::ClusterError;
-use uwasa_catalog::auto_encrypt::{Admission, Keeper, Refusal, authorize};
-use uwasa_catalog::entry::Ca;
 use uwasa_consul_adapter::sign::{self, Request, Signed, x509};
+use uwasa_consul_core::acl::{ANONYMOUS_SECRET, Denied, Secret};
+use uwasa_consul_core::agent::ClusterError;
+use uwasa_consul_core::auto_encrypt::{Admission, Keeper, Refusal, authorize};
+use uwasa_consul_core::entry::Ca;
 use uwasa_core::text::start;
 
 use crate::agent::RunningAgent;

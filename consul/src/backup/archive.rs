@@ -6,10 +6,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use thiserror::Error;
-use uwasa_catalog::entry::EncodingError;
-use uwasa_catalog::store::restore::consul::{self, Inventory, StateError};
-use uwasa_catalog::store::restore::{Backup, ListedServers, Origin, read_backup};
-use uwasa_catalog::store::{Snapshot, Store};
+use uwasa_consul_core::entry::EncodingError;
+use uwasa_consul_core::store::restore::consul::{self, Inventory, StateError};
+use uwasa_consul_core::store::restore::{Backup, ListedServers, Origin, read_backup};
+use uwasa_consul_core::store::{Snapshot, Store};
 
 use super::gzip::Members;
 

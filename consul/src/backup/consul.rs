@@ -9,10 +9,10 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use uwasa_agent::task;
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::api;
 use uwasa_consul_adapter::Error;
 use uwasa_consul_adapter::backup::{self, Operation};
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::api;
 
 use super::archive;
 use super::transfer::STALL_TIMEOUT;

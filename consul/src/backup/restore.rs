@@ -5,12 +5,12 @@ use std::io::{self, Read};
 use bytes::{Buf as _, Bytes};
 use thiserror::Error;
 use tokio::sync::mpsc;
-use uwasa_catalog::acl::{Denied, Secret};
-use uwasa_catalog::agent::restore::{Next, Restore, RestoreError};
-use uwasa_catalog::agent::{ClusterError, outcome};
-use uwasa_catalog::api;
-use uwasa_catalog::http::Response;
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_consul_core::acl::{Denied, Secret};
+use uwasa_consul_core::agent::restore::{Next, Restore, RestoreError};
+use uwasa_consul_core::agent::{ClusterError, outcome};
+use uwasa_consul_core::api;
+use uwasa_consul_core::http::Response;
+use uwasa_consul_core::rpc::RpcRequest;
 
 use super::archive::{self, ArchiveError};
 use super::transfer::{AT_ONCE, Transfer, Transfers};

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use uwasa_agent::task;
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::agent::{ClusterError, LinkId};
-use uwasa_catalog::api::{Error, QueryMeta};
-use uwasa_catalog::http::Response;
-use uwasa_catalog::rpc::{BackupCall, RpcRequest, RpcResponse};
-use uwasa_catalog::store::Store;
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::agent::{ClusterError, LinkId};
+use uwasa_consul_core::api::{Error, QueryMeta};
+use uwasa_consul_core::http::Response;
+use uwasa_consul_core::rpc::{BackupCall, RpcRequest, RpcResponse};
+use uwasa_consul_core::store::Store;
 
 use super::archive;
 use super::transfer::{AT_ONCE, STALL_TIMEOUT, Transfer, Transfers};

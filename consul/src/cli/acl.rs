@@ -7,8 +7,8 @@ pub(super) mod template;
 pub(super) mod verdicts;
 
 use serde_json::{Value, json};
-use uwasa_catalog::http::TokenKind;
-use uwasa_catalog::syntax::SyntaxError;
+use uwasa_consul_core::http::TokenKind;
+use uwasa_consul_core::syntax::SyntaxError;
 
 use super::api::{ApiError, parse, path};
 use super::call::{Call, CommandResult};

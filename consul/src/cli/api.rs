@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
 use uwasa_agent::file::{ReadError, read_text};
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::http::target::{clean, decode, encode};
+use uwasa_consul_core::http::target::{clean, decode, encode};
 use uwasa_core::collections::Order as _;
 
 use crate::fetched::StatusError;

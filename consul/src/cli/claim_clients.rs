@@ -7,8 +7,8 @@ use std::thread::sleep;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
-use uwasa_catalog::agent::Claim;
-use uwasa_catalog::http::Event;
+use uwasa_consul_core::agent::Claim;
+use uwasa_consul_core::http::Event;
 
 use super::api::{self, ApiError};
 use super::call::{Call, CommandResult};

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::storage::{MOVED, MOVED_NOW, RECOVER, stored_cluster};
+use uwasa_consul_core::storage::{MOVED, MOVED_NOW, RECOVER, stored_cluster};
 use uwasa_core::collections::Order as _;
 
 use super::call::{Call, CommandResult};

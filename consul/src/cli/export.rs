@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde::Serialize;
-use uwasa_catalog::http::json;
+use uwasa_consul_core::http::json;
 
 use super::call::{Call, CommandResult};
 use super::error::{CliError, Context as _, QUERYING};

@@ -6,7 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde_json::Value;
 use uwasa_agent::go::base64;
-use uwasa_catalog::http::target::clean;
+use uwasa_consul_core::http::target::clean;
 use uwasa_core::text::start;
 
 use super::api::{ApiError, path, successful};

@@ -4,7 +4,7 @@ mod driver;
 mod error;
 
 use serde_json::Value;
-use uwasa_catalog::lock::{Error, Event, Loss, MONITOR_RETRIES, Settings};
+use uwasa_consul_core::lock::{Error, Event, Loss, MONITOR_RETRIES, Settings};
 use uwasa_core::time::duration_nanos;
 use uwasa_platform_runtime::signal::Signal;
 

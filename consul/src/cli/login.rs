@@ -30,7 +30,7 @@ pub(super) fn login(call: &Call) -> CommandResult {
         |flag| Some(call.text(flag)).filter(|it| !it.is_empty()).ok_or(LoginError::Missing(flag));
     let (method, sink) = (required("method")?, required("token-sink-file")?);
     let source = required("bearer-token-file")?;
-    if !matches!(call.text("type"), "" | uwasa_catalog::jwt::TYPE) {
+    if !matches!(call.text("type"), "" | uwasa_consul_core::jwt::TYPE) {
         return Err(LoginError::Type(call.text("type").to_owned()).into());
     }
     let bearer = text::decoded(&format!("@{source}"))?;

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use uwasa_catalog::http::target::clean;
-use uwasa_catalog::lock::{self, Reply, Request};
+use uwasa_consul_core::http::target::clean;
+use uwasa_consul_core::lock::{self, Reply, Request};
 use uwasa_core::time::{self, duration_nanos};
 
 use super::api::{Api, ApiError, Params, parse, path, successful};

@@ -13,8 +13,8 @@ use serde_json::Value;
 use tempfile::NamedTempFile;
 use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::store::restore::consul::Inventory;
-use uwasa_catalog::store::{Snapshot, Store};
+use uwasa_consul_core::store::restore::consul::Inventory;
+use uwasa_consul_core::store::{Snapshot, Store};
 use uwasa_platform::fs::{owner, set_owner};
 use uwasa_platform_runtime::files::{self, make_private, restrict};
 

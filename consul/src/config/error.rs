@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use thiserror::Error;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::go::flags::FlagError;
-use uwasa_config::consul::acl::AclError;
-use uwasa_config::consul::error::{ParseError, listed};
-pub(super) use uwasa_config::consul::error::{SHOWN_MAX, Summary, ValueError};
-use uwasa_config::consul::template::TemplateError;
+use uwasa_consul_config::consul::acl::AclError;
+use uwasa_consul_config::consul::error::{ParseError, listed};
+pub(super) use uwasa_consul_config::consul::error::{SHOWN_MAX, Summary, ValueError};
+use uwasa_consul_config::consul::template::TemplateError;
 
 use crate::watch::WatchError;
 

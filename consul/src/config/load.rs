@@ -4,9 +4,9 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 use uwasa_agent::file::{ReadError, read_text};
-use uwasa_catalog::fields::Fields;
-use uwasa_config::consul::file::{self, File};
-use uwasa_config::files::{self, Select, Source, Unread};
+use uwasa_consul_config::consul::file::{self, File};
+use uwasa_consul_config::files::{self, Select, Source, Unread};
+use uwasa_consul_core::fields::Fields;
 
 use super::declare::key;
 use super::error::{ConfigError, LoadError, SHOWN_MAX, Summary};

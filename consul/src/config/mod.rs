@@ -1,4 +1,4 @@
-//! The agent's configuration: files and flags, merged so that later ones win. `uwasa-config` has the format of the
+//! The agent's configuration: files and flags, merged so that later ones win. `uwasa-consul-config` has the format of the
 //! files; the checks that need this machine are here.
 
 mod error;
@@ -16,9 +16,9 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use uwasa_agent::agent::lookup::Lookup;
-use uwasa_catalog::storage::history::Retention;
-use uwasa_config::consul::acl::AclConfig;
-use uwasa_config::consul::{RawConfig, declare, keys};
+use uwasa_consul_config::consul::acl::AclConfig;
+use uwasa_consul_config::consul::{RawConfig, declare, keys};
+use uwasa_consul_core::storage::history::Retention;
 
 pub(crate) use error::{ConfigError, LoadError, TlsConflict};
 pub(crate) use flags::keys as flag_keys;
@@ -30,9 +30,9 @@ pub(crate) use load::{Loaded, check_format, load, load_files, read_blocks, servi
 pub(crate) use rules::NoPrivateAddress;
 pub(crate) use tls::{PortTls, offered_curves, tls_conflicts};
 pub(crate) use unix_sockets::UnixSockets;
-pub(crate) use uwasa_config::consul::definitions::{Definitions, InvalidDefinition};
-pub(crate) use uwasa_config::consul::error::listed;
-pub(crate) use uwasa_config::consul::syntax;
+pub(crate) use uwasa_consul_config::consul::definitions::{Definitions, InvalidDefinition};
+pub(crate) use uwasa_consul_config::consul::error::listed;
+pub(crate) use uwasa_consul_config::consul::syntax;
 pub(crate) use warning::Warning;
 
 /// The agent's ports; 0 disables one.
@@ -127,7 +127,7 @@ impl Config {
     }
 
     /// The autopilot configuration of the files, if they have one.
-    pub(crate) fn autopilot(&self) -> Option<uwasa_catalog::entry::AutopilotConfig> {
+    pub(crate) fn autopilot(&self) -> Option<uwasa_consul_core::entry::AutopilotConfig> {
         keys::AutopilotKeys::read(&self.raw).config()
     }
 

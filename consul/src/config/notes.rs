@@ -75,10 +75,13 @@ fn of_auto_encrypt(config: &Config) -> Vec<Warning> {
         .map(|(_, setting, reason)| Warning::Ignored { setting, reason });
     let invalid = keys.ip_san.iter().filter(|it| it.parse::<std::net::IpAddr>().is_err());
     let denies = config.has_acls()
-        && config.acl.settings.default_policy == uwasa_catalog::acl::DefaultPolicy::Deny;
+        && config.acl.settings.default_policy == uwasa_consul_core::acl::DefaultPolicy::Deny;
     let invalid_hosts = keys.dns_san.iter().filter_map(|host| {
-        let checked =
-            uwasa_catalog::auto_encrypt::check_host(host, &config.datacenter, &config.dns.domain);
+        let checked = uwasa_consul_core::auto_encrypt::check_host(
+            host,
+            &config.datacenter,
+            &config.dns.domain,
+        );
         Some(Warning::DnsSan(host.clone(), checked.err()?))
     });
     void.chain(invalid.cloned().map(Warning::IpSan))

@@ -3,10 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use uwasa_agent::config::interface::{Interfaces, is_private};
-use uwasa_catalog::local::check_meta;
-use uwasa_config::consul::acl::AclConfig;
-use uwasa_config::consul::template;
-use uwasa_config::consul::values::{gossip_key, numbers, services};
+use uwasa_consul_config::consul::acl::AclConfig;
+use uwasa_consul_config::consul::template;
+use uwasa_consul_config::consul::values::{gossip_key, numbers, services};
+use uwasa_consul_core::local::check_meta;
 
 use super::declare::key;
 use super::error::{ConfigError, DefinitionError, ValueError};

@@ -46,7 +46,7 @@ pub(crate) enum Warning {
     )]
     IpSan(String),
     #[error("auto_encrypt.dns_san: {0:?} is skipped, because {1}")]
-    DnsSan(String, uwasa_catalog::auto_encrypt::InvalidHost),
+    DnsSan(String, uwasa_consul_core::auto_encrypt::InvalidHost),
     #[error(
         "auto_encrypt.allow_tls gives a certificate to anybody who reaches the server port: enable ACLs with default_policy = \"deny\""
     )]

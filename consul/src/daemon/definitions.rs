@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use uwasa_agent::log::parse_level;
-use uwasa_catalog::local::{EditError, Local};
+use uwasa_consul_core::local::{EditError, Local};
 use uwasa_core::time::Instant;
 
 use super::DaemonError;

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use uwasa_agent::agent::lookup::{self, Expanded};
 use uwasa_agent::agent::{AgentError, Joined};
 use uwasa_agent::task;
-use uwasa_catalog::agent::join::{Contact, JoinSchedule, JoinStatus, PoolJoins};
+use uwasa_consul_core::agent::join::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_core::retry::Step;
 
 use super::DaemonError;

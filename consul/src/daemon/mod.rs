@@ -23,12 +23,12 @@ use uwasa_agent::descriptors;
 use uwasa_agent::driver::FlightGuard;
 use uwasa_agent::file::{ReadError, read_bytes, write_atomically};
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::agent::{ClusterError, Settings, outcome};
-use uwasa_catalog::entry::Peer;
-use uwasa_catalog::http::RequestContext;
-use uwasa_catalog::rpc::{Credential, RpcRequest};
-use uwasa_catalog::server;
-use uwasa_catalog::storage::Files;
+use uwasa_consul_core::agent::{ClusterError, Settings, outcome};
+use uwasa_consul_core::entry::Peer;
+use uwasa_consul_core::http::RequestContext;
+use uwasa_consul_core::rpc::{Credential, RpcRequest};
+use uwasa_consul_core::server;
+use uwasa_consul_core::storage::Files;
 use uwasa_platform::encoding;
 use uwasa_platform_runtime::signal::Listener;
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use uwasa_catalog::acl::{ANONYMOUS_SECRET, Secret};
-use uwasa_catalog::agent::ClusterError;
-use uwasa_catalog::api::is_local;
-use uwasa_catalog::rpc::{BackupCall, GossipCall, Hello, RpcRequest, RpcResponse};
+use uwasa_consul_core::acl::{ANONYMOUS_SECRET, Secret};
+use uwasa_consul_core::agent::ClusterError;
+use uwasa_consul_core::api::is_local;
+use uwasa_consul_core::rpc::{BackupCall, GossipCall, Hello, RpcRequest, RpcResponse};
 
 use crate::agent::relay::{self, Call, Hop, RelayError};
 use crate::agent::{RunningAgent, events, keyring, wan};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use uwasa_agent::agent::lookup;
-use uwasa_catalog::agent::Input;
-use uwasa_catalog::storage::RECOVER;
+use uwasa_consul_core::agent::Input;
+use uwasa_consul_core::storage::RECOVER;
 
 use crate::agent::{RunningAgent, members};
 use crate::config::Config;

@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use hickory_proto::op::Message;
-use uwasa_catalog::acl::Authorizer;
-use uwasa_catalog::dns::{self, Outcome, QueryContext, Settings, Source};
-use uwasa_catalog::memo::Memo;
-use uwasa_catalog::store::Store;
+use uwasa_consul_core::acl::Authorizer;
+use uwasa_consul_core::dns::{self, Outcome, QueryContext, Settings, Source};
+use uwasa_consul_core::memo::Memo;
+use uwasa_consul_core::store::Store;
 use uwasa_core::rng::Rng;
 
 use crate::rng;

@@ -1,4 +1,4 @@
-//! The DNS server: its sockets, and the path of a query to the catalog and the recursors. `uwasa_catalog::dns` decides
+//! The DNS server: its sockets, and the path of a query to the catalog and the recursors. `uwasa_consul_core::dns` decides
 //! the answers.
 
 mod catalog;

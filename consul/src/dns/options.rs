@@ -4,9 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 
 use thiserror::Error;
 use uwasa_agent::sockets;
-use uwasa_catalog::agent::CachePolicy;
-use uwasa_catalog::dns::Settings;
-use uwasa_catalog::rpc::Staleness;
+use uwasa_consul_core::agent::CachePolicy;
+use uwasa_consul_core::dns::Settings;
+use uwasa_consul_core::rpc::Staleness;
 
 use super::DnsError;
 use super::recursor::Recursors;

@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::sync::{OnceCell, Semaphore};
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::dns::Verdict;
+use uwasa_consul_core::dns::Verdict;
 
 use crate::rng;
 

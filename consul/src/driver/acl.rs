@@ -2,11 +2,11 @@
 
 use std::sync::{Arc, PoisonError};
 
-use uwasa_catalog::acl::{Authorizer, Secret};
-use uwasa_catalog::agent::{AgentTokens, ClusterError, Gate};
-use uwasa_catalog::http::TokenKind;
-use uwasa_catalog::rpc::{ResolveCall, RpcRequest};
-use uwasa_catalog::store::Store;
+use uwasa_consul_core::acl::{Authorizer, Secret};
+use uwasa_consul_core::agent::{AgentTokens, ClusterError, Gate};
+use uwasa_consul_core::http::TokenKind;
+use uwasa_consul_core::rpc::{ResolveCall, RpcRequest};
+use uwasa_consul_core::store::Store;
 
 use super::Driver;
 use crate::clock;

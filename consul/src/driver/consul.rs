@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::mpsc;
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::agent::{CallError, ClusterError, ConsulServer, Input, LinkId};
-use uwasa_catalog::api;
-use uwasa_catalog::http::TokenKind;
-use uwasa_catalog::rpc::{Hello, RpcRequest};
 use uwasa_consul_adapter::{Adapter, link};
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::agent::{CallError, ClusterError, ConsulServer, Input, LinkId};
+use uwasa_consul_core::api;
+use uwasa_consul_core::http::TokenKind;
+use uwasa_consul_core::rpc::{Hello, RpcRequest};
 
 use super::Driver;
 use super::writer::Outgoing;

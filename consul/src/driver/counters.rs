@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
-use uwasa_catalog::agent::Meter;
+use uwasa_consul_core::agent::Meter;
 
 use super::Driver;
 use crate::telemetry::sampled::{self, DOMAIN_QUERY, PTR_QUERY, Timer};

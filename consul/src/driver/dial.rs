@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
-use uwasa_catalog::agent::{DialFailure, DialStage, Input, LinkId};
+use uwasa_consul_core::agent::{DialFailure, DialStage, Input, LinkId};
 
 use super::link::Registration;
 use super::writer::Outgoing;

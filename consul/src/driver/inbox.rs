@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use uwasa_catalog::server::{Failed, Input, Output};
+use uwasa_consul_core::server::{Failed, Input, Output};
 
 /// Most inputs queued for the Raft thread; further requests are refused and Raft messages dropped.
 const QUEUED_MAX: usize = 16_384;

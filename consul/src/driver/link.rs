@@ -10,9 +10,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, BufReader};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tracing::instrument::WithSubscriber as _;
-use uwasa_catalog::agent::{Input, LinkId, Response};
-use uwasa_catalog::egress::Caller;
-use uwasa_catalog::rpc::{Hello, Message, RpcRequest, RpcResponse, Screen, Screened};
+use uwasa_consul_core::agent::{Input, LinkId, Response};
+use uwasa_consul_core::egress::Caller;
+use uwasa_consul_core::rpc::{Hello, Message, RpcRequest, RpcResponse, Screen, Screened};
 
 use super::writer::{Outgoing, Writer};
 use super::{Driver, direct, raft};

@@ -1,8 +1,8 @@
 //! Changes of the local state whose callers wait for the catalog.
 
 use tokio::sync::oneshot;
-use uwasa_catalog::agent::{ClusterError, Response};
-use uwasa_catalog::local::Local;
+use uwasa_consul_core::agent::{ClusterError, Response};
+use uwasa_consul_core::local::Local;
 use uwasa_core::time::Instant;
 
 use super::Driver;

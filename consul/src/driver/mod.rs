@@ -26,14 +26,14 @@ use std::time::{Duration, Instant as Clock};
 
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use uwasa_agent::task;
-use uwasa_catalog::agent::{
+use uwasa_consul_core::agent::{
     Agent, CachePolicy, ClusterError, Gate, Input, LinkId, Output, RequestId, Response, Settings,
 };
-use uwasa_catalog::local::{Job, Local, Revision};
-use uwasa_catalog::memo::Memo;
-use uwasa_catalog::rpc::RpcRequest;
-use uwasa_catalog::server::{self, Failed, View};
-use uwasa_catalog::storage::Files;
+use uwasa_consul_core::local::{Job, Local, Revision};
+use uwasa_consul_core::memo::Memo;
+use uwasa_consul_core::rpc::RpcRequest;
+use uwasa_consul_core::server::{self, Failed, View};
+use uwasa_consul_core::storage::Files;
 use uwasa_core::time::Instant;
 
 use crate::egress::RenderPool;
@@ -61,7 +61,7 @@ pub(crate) enum Effect {
     ReadCoordinate,
     ReadMembers,
     ReadBootstrapReset(RequestId),
-    Login(Box<uwasa_catalog::login::Job>),
+    Login(Box<uwasa_consul_core::login::Job>),
     JoinWan(SocketAddr),
     /// The local state has something to save.
     Unsaved,
@@ -85,7 +85,7 @@ struct Shared {
     view: RwLock<Arc<View>>,
     /// Its ACL settings and tokens, for the same readers; `None` if ACLs are off.
     gate: Option<RwLock<Arc<Gate>>>,
-    meter: uwasa_catalog::agent::Meter,
+    meter: uwasa_consul_core::agent::Meter,
     memo: Arc<Memo>,
     origin: Clock,
     /// Notified when the agent's deadline comes before the time for which the timer task sleeps.

@@ -11,11 +11,11 @@ use std::sync::{Arc, Mutex, OnceLock, Weak, mpsc};
 use std::time::{Duration, Instant as Clock};
 use std::{io, thread};
 
-use uwasa_catalog::agent;
-use uwasa_catalog::replica::{AskId, Follower, Role};
-use uwasa_catalog::server::{Input, Output, Server, View};
-use uwasa_catalog::storage::{Job, Lane};
-use uwasa_catalog::store::{Topic, Watched};
+use uwasa_consul_core::agent;
+use uwasa_consul_core::replica::{AskId, Follower, Role};
+use uwasa_consul_core::server::{Input, Output, Server, View};
+use uwasa_consul_core::storage::{Job, Lane};
+use uwasa_consul_core::store::{Topic, Watched};
 use uwasa_core::time::Instant;
 
 use super::inbox::{Event, Inbox};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 use uwasa_agent::task;
-use uwasa_catalog::storage::Files;
+use uwasa_consul_core::storage::Files;
 
 /// Takes the name and the content of a file.
 pub(super) type Saver = mpsc::UnboundedSender<(&'static str, String)>;

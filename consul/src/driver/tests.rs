@@ -1,7 +1,7 @@
 //! A server within its driver.
 
-use uwasa_catalog::api::RequestContext;
-use uwasa_catalog::entry::{Change, Peer};
+use uwasa_consul_core::api::RequestContext;
+use uwasa_consul_core::entry::{Change, Peer};
 
 use super::*;
 

@@ -2,10 +2,10 @@
 
 use std::time::Instant;
 
-use uwasa_catalog::entry::Change;
-use uwasa_catalog::replica::{Ask, Role};
-use uwasa_catalog::server::{Input, Request};
-use uwasa_catalog::storage::Job;
+use uwasa_consul_core::entry::Change;
+use uwasa_consul_core::replica::{Ask, Role};
+use uwasa_consul_core::server::{Input, Request};
+use uwasa_consul_core::storage::Job;
 
 use crate::telemetry::record;
 

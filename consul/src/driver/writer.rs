@@ -11,9 +11,9 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::{mpsc, watch};
-use uwasa_catalog::agent::Response;
-use uwasa_catalog::egress::{BEHIND_MAX, Backlog};
-use uwasa_catalog::rpc::{Message, RpcResponse};
+use uwasa_consul_core::agent::Response;
+use uwasa_consul_core::egress::{BEHIND_MAX, Backlog};
+use uwasa_consul_core::rpc::{Message, RpcResponse};
 
 use super::direct;
 use crate::egress::Recipient;

@@ -1,5 +1,5 @@
 //! Renders and compresses large responses off the Tokio workers, and sends them under a byte budget, so that reads starve
-//! neither Raft nor gossip. `uwasa_catalog::egress` has the policy.
+//! neither Raft nor gossip. `uwasa_consul_core::egress` has the policy.
 
 mod gzip;
 mod paced;

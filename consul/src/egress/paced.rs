@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, Sleep};
-use uwasa_catalog::egress::SMALL_BYTES;
+use uwasa_consul_core::egress::SMALL_BYTES;
 
 use super::{Recipient, pool};
 use crate::stream::Stream;

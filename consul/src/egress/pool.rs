@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant as Clock};
 
 use tokio::sync::watch;
-use uwasa_catalog::egress::{BUDGET_BYTES, Budget, Caller, FairQueue, Refusal};
+use uwasa_consul_core::egress::{BUDGET_BYTES, Budget, Caller, FairQueue, Refusal};
 use uwasa_core::time::Instant;
 
 use super::gzip::Recent;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::{SetOnce, oneshot};
-use uwasa_catalog::agent::Response;
-use uwasa_catalog::egress::{Budget, Caller, HUNG_UP_WAIT_MAX, Refusal, SMALL_BYTES};
-use uwasa_catalog::rpc::RpcResponse;
+use uwasa_consul_core::agent::Response;
+use uwasa_consul_core::egress::{Budget, Caller, HUNG_UP_WAIT_MAX, Refusal, SMALL_BYTES};
+use uwasa_consul_core::rpc::RpcResponse;
 
 use super::gzip::compress;
 use super::pool::{Class, Job, RenderPool};

@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 use uwasa_agent::go::base64;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
-use uwasa_catalog::http::target::encode;
+use uwasa_consul_core::http::target::encode;
 
 use crate::agent::RunningAgent;
 use crate::process::shell::{self, Script};

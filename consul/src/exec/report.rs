@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use uwasa_catalog::http::TokenKind;
-use uwasa_catalog::http::target::encode;
+use uwasa_consul_core::http::TokenKind;
+use uwasa_consul_core::http::target::encode;
 
 use crate::agent::RunningAgent;
 use crate::http;

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 
 use subtle::ConstantTimeEq as _;
-use uwasa_catalog::acl::{Denied, Secret};
-use uwasa_catalog::http::{self, RequestContext, Response, target};
+use uwasa_consul_core::acl::{Denied, Secret};
+use uwasa_consul_core::http::{self, RequestContext, Response, target};
 
 use super::Reply;
 use crate::agent::RunningAgent;

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use uwasa_catalog::acl::{Authorizer, Secret};
-use uwasa_catalog::agent::restore::Restore;
-use uwasa_catalog::agent::{ClusterError, outcome};
-use uwasa_catalog::api;
-use uwasa_catalog::http::{AgentRequest, LargeBody, Need, Request, Response, TokenKind};
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_consul_core::acl::{Authorizer, Secret};
+use uwasa_consul_core::agent::restore::Restore;
+use uwasa_consul_core::agent::{ClusterError, outcome};
+use uwasa_consul_core::api;
+use uwasa_consul_core::http::{AgentRequest, LargeBody, Need, Request, Response, TokenKind};
+use uwasa_consul_core::rpc::RpcRequest;
 
 use crate::agent::RunningAgent;
 use crate::rng;

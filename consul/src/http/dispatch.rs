@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::agent::{CachePolicy, ClusterError};
-use uwasa_catalog::api::{self, Format, Operation};
-use uwasa_catalog::egress::Refusal;
-use uwasa_catalog::http::{self, LocalCall, Parsed, Response};
-use uwasa_catalog::local::Caller;
-use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::agent::{CachePolicy, ClusterError};
+use uwasa_consul_core::api::{self, Format, Operation};
+use uwasa_consul_core::egress::Refusal;
+use uwasa_consul_core::http::{self, LocalCall, Parsed, Response};
+use uwasa_consul_core::local::Caller;
+use uwasa_consul_core::rpc::{RpcRequest, RpcResponse};
 
 use super::{Reply, endpoints, metrics};
 use crate::agent::RunningAgent;
@@ -126,7 +126,7 @@ async fn submit(
 
 async fn render(
     request: &api::Request,
-    response: uwasa_catalog::agent::Response,
+    response: uwasa_consul_core::agent::Response,
     recipient: &Recipient,
 ) -> RpcResponse {
     if !response.is_quick() {

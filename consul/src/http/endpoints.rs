@@ -8,16 +8,16 @@ use tokio::sync::{mpsc, oneshot};
 use uwasa_agent::agent::AgentError;
 use uwasa_agent::event::{Member, MemberStatus};
 use uwasa_agent::release;
-use uwasa_catalog::acl::{Authorizer, Resource, Secret};
-use uwasa_catalog::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
-use uwasa_catalog::agent::pools::is_consul_server;
-use uwasa_catalog::agent::{ClusterError, Input};
-use uwasa_catalog::api::{Operation, Operator, Request};
-use uwasa_catalog::http::{
+use uwasa_consul_core::acl::{Authorizer, Resource, Secret};
+use uwasa_consul_core::agent::keyring::{KeyOp, KeyringResult, Pool, PoolReport};
+use uwasa_consul_core::agent::pools::is_consul_server;
+use uwasa_consul_core::agent::{ClusterError, Input};
+use uwasa_consul_core::api::{Operation, Operator, Request};
+use uwasa_consul_core::http::{
     AgentRequest, Response, Wait, filter_members, filtered, listed, service_with_hash,
 };
-use uwasa_catalog::local::Caller;
-use uwasa_catalog::rpc::{Credential, RpcRequest, RpcResponse};
+use uwasa_consul_core::local::Caller;
+use uwasa_consul_core::rpc::{Credential, RpcRequest, RpcResponse};
 
 use super::{Reply, acl, host, metrics, monitor};
 use crate::agent::relay::{self, Call};

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use uwasa_catalog::http::target::is_escaped;
+use uwasa_consul_core::http::target::is_escaped;
 
 /// The part of a request that comes next.
 #[derive(Clone, Copy, Default)]

@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use hyper::HeaderMap;
 use hyper::header::{self, HeaderName, HeaderValue};
-use uwasa_catalog::acl::DefaultPolicy;
+use uwasa_consul_core::acl::DefaultPolicy;
 
 use crate::clock;
 use crate::config::Config;

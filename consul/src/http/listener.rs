@@ -21,8 +21,8 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::{sockets::listen_tcp, task};
-use uwasa_catalog::egress;
-use uwasa_catalog::http::Response;
+use uwasa_consul_core::egress;
+use uwasa_consul_core::http::Response;
 use uwasa_platform_runtime::local;
 use uwasa_platform_runtime::net::limit_unsent;
 

@@ -10,8 +10,8 @@ use rustls::pki_types::UnixTime;
 use serde_json::{Value, json};
 use uwasa_agent::metrics::{Figure, Kind, runtime_gauges};
 use uwasa_agent::task;
-use uwasa_catalog::api::{self, Operation};
-use uwasa_catalog::http::{self, AgentRequest, Parsed, Response};
+use uwasa_consul_core::api::{self, Operation};
+use uwasa_consul_core::http::{self, AgentRequest, Parsed, Response};
 
 use super::Reply;
 use crate::agent::RunningAgent;

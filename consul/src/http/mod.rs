@@ -1,4 +1,4 @@
-//! The HTTP server: connections, request bodies and their limits. `uwasa_catalog::http` decides the responses.
+//! The HTTP server: connections, request bodies and their limits. `uwasa_consul_core::http` decides the responses.
 //!
 //! The plain reader, HTTP/1 and HTTP/2 differ only in how they frame a message. Each hands a request to [`respond`], which reads
 //! its headers, applies the access control and the limits, and charges the response to the budget.
@@ -34,10 +34,10 @@ use hyper::header::{CONNECTION, HeaderValue};
 use tokio::sync::mpsc;
 use upload::Upload;
 use uwasa_agent::task;
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::api::{self, Operation};
-use uwasa_catalog::egress::Refusal;
-use uwasa_catalog::http::{self, AgentRequest, Parsed, Request, Response};
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::api::{self, Operation};
+use uwasa_consul_core::egress::Refusal;
+use uwasa_consul_core::http::{self, AgentRequest, Parsed, Request, Response};
 
 use crate::agent::RunningAgent;
 use crate::backup::{self, Download};
@@ -360,7 +360,7 @@ pub(crate) async fn ask(
 }
 
 fn own_recipient(agent: &RunningAgent) -> Recipient {
-    Recipient::new(agent.driver.pool(), uwasa_catalog::egress::Caller::Own)
+    Recipient::new(agent.driver.pool(), uwasa_consul_core::egress::Caller::Own)
 }
 
 fn refused(refusal: Refusal) -> Response {

@@ -7,8 +7,8 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use uwasa_agent::log::parse_level;
 use uwasa_agent::task;
-use uwasa_catalog::acl::{Resource, Secret};
-use uwasa_catalog::http::Response;
+use uwasa_consul_core::acl::{Resource, Secret};
+use uwasa_consul_core::http::Response;
 
 use super::Reply;
 use crate::agent::RunningAgent;

@@ -12,8 +12,8 @@ use std::time::Instant;
 use bytes::{Buf as _, Bytes};
 use hyper::{Method, StatusCode, Version};
 use tokio::io::{AsyncRead as _, AsyncWriteExt as _, ReadBuf};
-use uwasa_catalog::http::Response;
-use uwasa_catalog::http::target::is_escaped;
+use uwasa_consul_core::http::Response;
+use uwasa_consul_core::http::target::is_escaped;
 
 use super::access::Caller;
 use super::hangup::{Held, Holds};

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use bytes::Bytes;
-use uwasa_catalog::http::Response;
+use uwasa_consul_core::http::Response;
 
 use crate::config::{Config, UI_PATH};
 

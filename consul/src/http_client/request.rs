@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
 use url::{Position, Url};
-use uwasa_catalog::http::target::decode;
+use uwasa_consul_core::http::target::decode;
 
 /// A header whose name contains one of these carries a credential, such as `Authorization`, `X-Vault-Token` or `X-Api-Key`.
 const CREDENTIALS: [&str; 7] =

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use tokio::time::timeout;
-use uwasa_catalog::agent::ConsulServer;
-use uwasa_catalog::rpc::Hello;
 use uwasa_consul_adapter::{self as adapter, Adapter, TESTED_VERSION};
+use uwasa_consul_core::agent::ConsulServer;
+use uwasa_consul_core::rpc::Hello;
 
 use super::frame::HANDSHAKE_TIMEOUT;
 use super::handshake::connect_to_consul;

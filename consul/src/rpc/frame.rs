@@ -10,8 +10,8 @@ use bytes::{BufMut as _, Bytes};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use uwasa_catalog::entry;
-use uwasa_catalog::rpc::{Hello, Message};
+use uwasa_consul_core::entry;
+use uwasa_consul_core::rpc::{Hello, Message};
 use uwasa_core::text::shown;
 use uwasa_platform_runtime::net;
 
@@ -153,7 +153,7 @@ mod tests {
 
     fn hello(id: u64) -> Hello {
         let mut hello = Hello::default();
-        (hello.id, hello.cluster, hello.level) = (id, Some(7), uwasa_catalog::rpc::LEVEL);
+        (hello.id, hello.cluster, hello.level) = (id, Some(7), uwasa_consul_core::rpc::LEVEL);
         hello
     }
 

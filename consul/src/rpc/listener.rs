@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::{sockets, task};
-use uwasa_catalog::rpc::Hello;
+use uwasa_consul_core::rpc::Hello;
 
 use super::frame;
 use super::handshake::{self, Incoming};

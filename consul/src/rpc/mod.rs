@@ -1,4 +1,4 @@
-//! The connections of the server port (8300): TLS, greetings, framing and the listener. `uwasa_catalog::rpc` has the messages.
+//! The connections of the server port (8300): TLS, greetings, framing and the listener. `uwasa_consul_core::rpc` has the messages.
 
 pub(crate) mod consul;
 pub(crate) mod frame;

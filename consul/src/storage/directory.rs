@@ -1,4 +1,4 @@
-//! A server's files in the operating system's file system. [`uwasa_catalog::storage`] decides what is written, and when.
+//! A server's files in the operating system's file system. [`uwasa_consul_core::storage`] decides what is written, and when.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -7,8 +7,8 @@ use std::time::UNIX_EPOCH;
 
 use uwasa_agent::file::write_atomically;
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::raft::LogId;
-use uwasa_catalog::storage::{self, Files, ReadFile, StorageError, WriteFile};
+use uwasa_consul_core::raft::LogId;
+use uwasa_consul_core::storage::{self, Files, ReadFile, StorageError, WriteFile};
 use uwasa_platform::fs::{rename, sync, sync_path, write_at};
 use uwasa_platform_runtime::files;
 
@@ -138,8 +138,8 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use uwasa_catalog::entry::Peer;
-    use uwasa_catalog::server::{Server, Settings};
+    use uwasa_consul_core::entry::Peer;
+    use uwasa_consul_core::server::{Server, Settings};
     use uwasa_core::time::Instant;
 
     use super::*;

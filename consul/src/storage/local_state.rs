@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 use tempfile::TempPath;
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::local::{Item, Record, RecordError};
+use uwasa_consul_core::local::{Item, Record, RecordError};
 use uwasa_platform::fs::{rename, sync, sync_path};
 use uwasa_platform_runtime::files::restrict;
 

@@ -8,9 +8,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use uwasa_agent::file::{read_bytes, write_atomically};
-use uwasa_catalog::agent::{KNOWN_SERVERS_FILE, known_servers_after_consul};
-use uwasa_catalog::local::takeover::{Problem, Takeover};
-use uwasa_catalog::local::{Item, Record};
+use uwasa_consul_core::agent::{KNOWN_SERVERS_FILE, known_servers_after_consul};
+use uwasa_consul_core::local::takeover::{Problem, Takeover};
+use uwasa_consul_core::local::{Item, Record};
 use uwasa_platform::fs::{rename, sync_path};
 
 use super::fingerprints::{self, Fingerprints};

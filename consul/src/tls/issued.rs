@@ -7,7 +7,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, Error, RootCertStore};
-use uwasa_catalog::auto_encrypt::{CA_NAME_PREFIX, is_client_uri};
+use uwasa_consul_core::auto_encrypt::{CA_NAME_PREFIX, is_client_uri};
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;

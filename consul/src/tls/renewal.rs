@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use tokio::sync::Notify;
-use uwasa_catalog::auto_encrypt::Renewal;
+use uwasa_consul_core::auto_encrypt::Renewal;
 
 #[derive(Debug, Default)]
 pub(crate) struct SharedRenewal {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use uwasa_agent::handlers::Script;
-use uwasa_catalog::acl::{HIDDEN, Secret};
+use uwasa_consul_core::acl::{HIDDEN, Secret};
 
 use super::handler::Handler;
 use crate::watch::keys::text;

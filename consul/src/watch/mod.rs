@@ -9,8 +9,8 @@ mod view;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
-use uwasa_catalog::http::json;
-use uwasa_catalog::http::target::{clean, encode};
+use uwasa_consul_core::http::json;
+use uwasa_consul_core::http::target::{clean, encode};
 
 pub(crate) use error::{QueryError, WatchError};
 use keys::{refuse_rest, strings, switch, text};

@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::sandbox::Network;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{mpsc, watch};
@@ -16,7 +17,6 @@ use tokio::task::JoinSet;
 use uwasa_core::rng::Rng;
 use uwasa_core::tags::Tags;
 use uwasa_core::time::duration_nanos;
-use uwasa_platform_sandbox::Network;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_engine::world::Setup;

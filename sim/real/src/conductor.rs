@@ -7,11 +7,11 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
+use crate::sandbox::Signal;
 use tokio::runtime;
 use tokio::task::LocalSet;
 use uwasa_core::time::{MILLISECOND, SECOND, duration_nanos};
 use uwasa_core::trace::MemberState;
-use uwasa_platform_sandbox::Signal;
 use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_engine::run::runner::Progress;
 use uwasa_sim_scenario::{

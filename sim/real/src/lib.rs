@@ -19,6 +19,7 @@ mod plan;
 mod process;
 mod program;
 mod router;
+pub mod sandbox;
 mod schedule;
 mod serf;
 mod settings;
@@ -47,7 +48,7 @@ pub struct Runner(pub &'static dyn Plugin);
 
 impl RealRunner for Runner {
     fn isolate(&self) -> Result<Option<u8>, Box<dyn Error>> {
-        Ok(uwasa_platform_sandbox::isolate()?)
+        Ok(sandbox::isolate()?)
     }
 
     fn prepare(

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::sandbox::{Network, Signal, is_ended_by};
 use serde_json::json;
 use uwasa_core::snapshot::Restored;
 use uwasa_core::time::{MILLISECOND, SECOND, duration_nanos};
 use uwasa_core::trace::MemberState;
-use uwasa_platform_sandbox::{Network, Signal, is_ended_by};
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, OnDisk, Start};

@@ -10,9 +10,9 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
+use crate::sandbox::{Network, Signal, signal_group, spawn_group};
 use tokio::sync::oneshot;
 use uwasa_core::trace::MemberStatus;
-use uwasa_platform_sandbox::{Network, Signal, signal_group, spawn_group};
 use uwasa_sim_scenario::NodeIndex;
 
 use crate::journal::{Journal, lock};

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use uwasa_platform_sandbox::{Signal, signal_group, spawn_group};
+use crate::sandbox::{Signal, signal_group, spawn_group};
 use uwasa_sim_scenario::short;
 
 use crate::error::Error;

@@ -11,9 +11,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use crate::sandbox::{Cable, Poller, thread_cpu_time};
 use etherparse::{NetSlice, PacketBuilder, SlicedPacket, TransportSlice};
 use uwasa_core::time::{MILLISECOND, duration_nanos};
-use uwasa_platform_sandbox::{Cable, Poller, thread_cpu_time};
 use uwasa_sim_engine::net::{EngineEvent, Fabric, Fate, Posted, draw_delay};
 use uwasa_sim_engine::totals::Totals;
 use uwasa_sim_engine::world::Setup;

@@ -22,8 +22,8 @@ mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use uwasa_consul_types::{AutopilotConfig, Mutant};
 use uwasa_core::collections::Order as _;
-use uwasa_server_types::{AutopilotConfig, Mutant};
 
 use super::select::Names;
 use crate::{FaultKind, Latency, Nanos, NodeIndex, NodeSpec};

@@ -1,6 +1,6 @@
 //! The `consul` agents of a scenario, one on each member host, and the applications that use them.
 //!
-//! [`Agent`](uwasa_catalog::agent::Agent) makes every decision. This module only moves its messages, disk jobs and time.
+//! [`Agent`](uwasa_consul_core::agent::Agent) makes every decision. This module only moves its messages, disk jobs and time.
 //! Faults strike hosts in the world, and [`Cluster::follow_hosts`] then brings agents, links and applications in line.
 
 mod acl;

@@ -8,8 +8,8 @@ mod recovery;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use uwasa_catalog::agent::{Input, LinkId};
-use uwasa_catalog::rpc::{Hello, Message};
+use uwasa_consul_core::agent::{Input, LinkId};
+use uwasa_consul_core::rpc::{Hello, Message};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_sim_engine::net::{Fabric, Power};

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use rayon::prelude::*;
-use uwasa_catalog::mutant::Mutant;
+use uwasa_consul_core::mutant::Mutant;
 use uwasa_sim_commands::search::capsule::{Capsule, size};
 use uwasa_sim_commands::search::shrink::Limits;
 use uwasa_sim_commands::search::swarm::document::Document;

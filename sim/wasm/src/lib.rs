@@ -32,7 +32,7 @@ pub extern "C" fn uwasa_answer() -> usize {
     })
 }
 
-/// `raft` draws an election timeout, which `catalog` replaces by a seeded one.
+/// `raft` draws an election timeout, which `consul/core` replaces by a seeded one.
 fn no_entropy(bytes: &mut [u8]) -> Result<(), getrandom::Error> {
     bytes.fill(0);
     Ok(())

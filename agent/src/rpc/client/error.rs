@@ -13,7 +13,7 @@ pub enum ClientError {
     Dial(String),
     /// The agent refused.
     #[error("{0}")]
-    Agent(String),
+    AgentHandle(String),
     /// The connection ended before an answer.
     #[error("client closed")]
     Closed,
@@ -43,6 +43,6 @@ impl ClientError {
 
     /// Whether the agent replied that it does not know the command.
     pub(crate) fn is_unsupported_command(&self) -> bool {
-        matches!(self, Self::Agent(text) if text == UNSUPPORTED_COMMAND)
+        matches!(self, Self::AgentHandle(text) if text == UNSUPPORTED_COMMAND)
     }
 }

@@ -10,12 +10,12 @@ use tracing::{Level, dispatcher};
 use uwasa_core::config::{Identity, Options};
 
 use super::clients::{HANDSHAKE, TIMEOUT, request};
-use crate::agent::{Agent, Settings};
+use crate::agent::{AgentHandle, Settings};
 use crate::driver::Start;
 use crate::log::Log;
 use crate::rpc::server::Server;
 
-fn agent(tcp: TcpListener, udp: UdpSocket) -> Agent {
+fn agent(tcp: TcpListener, udp: UdpSocket) -> AgentHandle {
     tcp.set_nonblocking(true).unwrap();
     udp.set_nonblocking(true).unwrap();
     let options = Options { trace: true, ..Options::local() };
@@ -27,7 +27,7 @@ fn agent(tcp: TcpListener, udp: UdpSocket) -> Agent {
         snapshot: None,
         keyring_file: None,
     };
-    Agent::start(start, Settings::default()).unwrap()
+    AgentHandle::start(start, Settings::default()).unwrap()
 }
 
 /// Sends `requests` and waits for the last thing that must come of them.

@@ -2,10 +2,10 @@
 
 use rmpv::Value;
 use serde_json::Value as Json;
-use uwasa_catalog::api::{Body, Format, LoginRead};
-use uwasa_catalog::login::LoginWrite;
-use uwasa_catalog::store::restore::consul::object::{map, text_map};
-use uwasa_catalog::store::restore::consul::to_json;
+use uwasa_consul_core::api::{Body, Format, LoginRead};
+use uwasa_consul_core::login::LoginWrite;
+use uwasa_consul_core::store::restore::consul::object::{map, text_map};
+use uwasa_consul_core::store::restore::consul::to_json;
 use uwasa_core::duration;
 
 use crate::answer::Answer;

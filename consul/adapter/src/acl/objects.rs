@@ -3,10 +3,10 @@
 use rmpv::Value;
 use serde_json::Value as Json;
 use uuid::Uuid;
-use uwasa_catalog::acl::{Denied, HIDDEN, Kind, TemplatedPolicy};
-use uwasa_catalog::api::{AclMutation, AclRead, Body, Format, Links, Reference, TokenDraft};
-use uwasa_catalog::store::restore::consul::object::{map, texts, time};
-use uwasa_catalog::store::restore::consul::values::Fields;
+use uwasa_consul_core::acl::{Denied, HIDDEN, Kind, TemplatedPolicy};
+use uwasa_consul_core::api::{AclMutation, AclRead, Body, Format, Links, Reference, TokenDraft};
+use uwasa_consul_core::store::restore::consul::object::{map, texts, time};
+use uwasa_consul_core::store::restore::consul::values::Fields;
 
 use crate::answer::Answer;
 use crate::caller::Caller;

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::PoisonError;
 
 use rmpv::Value;
-use uwasa_catalog::acl::{ANONYMOUS_SECRET, Denied, Identity};
-use uwasa_catalog::api;
-use uwasa_catalog::store::restore::consul::object::{Object, map};
-use uwasa_catalog::store::restore::consul::{Inventory, identity};
+use uwasa_consul_core::acl::{ANONYMOUS_SECRET, Denied, Identity};
+use uwasa_consul_core::api;
+use uwasa_consul_core::store::restore::consul::object::{Object, map};
+use uwasa_consul_core::store::restore::consul::{Inventory, identity};
 
 use crate::caller::{Adapter, Caller};
 use crate::error::Error;

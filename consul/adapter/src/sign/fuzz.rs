@@ -7,8 +7,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures_util::FutureExt as _;
 use uuid::Uuid;
-use uwasa_catalog::auto_encrypt::{Names, client_uri, is_client_uri};
-use uwasa_catalog::entry::Ca;
+use uwasa_consul_core::auto_encrypt::{Names, client_uri, is_client_uri};
+use uwasa_consul_core::entry::Ca;
 
 use super::{Request, receive, send, x509};
 

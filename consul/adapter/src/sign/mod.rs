@@ -6,8 +6,8 @@ pub mod x509;
 use bytes::Bytes;
 use rmpv::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::store::restore::consul::object::map;
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::store::restore::consul::object::map;
 
 use crate::answer::Answer;
 use crate::connection::Transport;

@@ -8,8 +8,8 @@ use rcgen::{
     PublicKey, SanType,
 };
 use uuid::Uuid;
-use uwasa_catalog::auto_encrypt::{CA_NAME_PREFIX, LIFETIME, Names};
-use uwasa_catalog::entry::Ca;
+use uwasa_consul_core::auto_encrypt::{CA_NAME_PREFIX, LIFETIME, Names};
+use uwasa_consul_core::entry::Ca;
 
 /// A certificate is backdated by this, for servers whose clocks are behind.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);

@@ -14,8 +14,8 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use rmpv::Value;
 use serde_json::Value as Json;
-use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
-use uwasa_catalog::store::restore::consul::to_json;
+use uwasa_consul_core::rpc::{RpcRequest, RpcResponse};
+use uwasa_consul_core::store::restore::consul::to_json;
 
 use crate::{Adapter, Error, Server, Settings, TESTED_VERSION, serve, trial};
 

@@ -2,13 +2,13 @@
 
 use hickory_proto::op::Message;
 use serde_json::json;
-use uwasa_catalog::acl::{Authorizer, Resource};
-use uwasa_catalog::api::{Cursor, DeltaCall, Operation, Query};
-use uwasa_catalog::dns::subject;
-use uwasa_catalog::entry::{Change, Check, Node, Registration};
-use uwasa_catalog::http::Response;
-use uwasa_catalog::rpc::{DnsQuestion, ResolveCall};
-use uwasa_catalog::store::{Snapshot, Subject};
+use uwasa_consul_core::acl::{Authorizer, Resource};
+use uwasa_consul_core::api::{Cursor, DeltaCall, Operation, Query};
+use uwasa_consul_core::dns::subject;
+use uwasa_consul_core::entry::{Change, Check, Node, Registration};
+use uwasa_consul_core::http::Response;
+use uwasa_consul_core::rpc::{DnsQuestion, ResolveCall};
+use uwasa_consul_core::store::{Snapshot, Subject};
 
 use super::*;
 use crate::gossip::Event;

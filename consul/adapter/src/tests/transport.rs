@@ -8,8 +8,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::{Instant, sleep};
 use tokio_util::compat::TokioAsyncReadCompatExt as _;
-use uwasa_catalog::rpc::Message;
-use uwasa_catalog::store::restore::consul::object::map;
+use uwasa_consul_core::rpc::Message;
+use uwasa_consul_core::store::restore::consul::object::map;
 
 use super::*;
 use crate::caller::ABANDONED_MAX;

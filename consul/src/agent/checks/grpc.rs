@@ -8,8 +8,8 @@ use hyper::client::conn::http2;
 use hyper::header::HeaderMap;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use uwasa_agent::task;
-use uwasa_catalog::entry::{CRITICAL, PASSING};
-use uwasa_catalog::http::target::decode;
+use uwasa_consul_core::entry::{CRITICAL, PASSING};
+use uwasa_consul_core::http::target::decode;
 
 use super::{Outcome, Tls, USER_AGENT};
 use crate::http_client::{self, DialError};

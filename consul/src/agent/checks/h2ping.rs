@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use uwasa_catalog::entry::{CRITICAL, PASSING};
+use uwasa_consul_core::entry::{CRITICAL, PASSING};
 
 use super::{Outcome, Tls};
 use crate::http_client::{self, DialError};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use tokio::time::{Instant, timeout_at};
-use uwasa_catalog::entry::{CRITICAL, PASSING, WARNING};
+use uwasa_consul_core::entry::{CRITICAL, PASSING, WARNING};
 
 use super::{Outcome, USER_AGENT};
 use crate::http_client::{self, Fetch};

@@ -15,8 +15,8 @@ use tokio_rustls::client::TlsStream;
 use uwasa_agent::go::address::split_host_port;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
-use uwasa_catalog::entry::{CRITICAL, PASSING};
-use uwasa_catalog::local::{CheckSpec, Job, Probe, Source};
+use uwasa_consul_core::entry::{CRITICAL, PASSING};
+use uwasa_consul_core::local::{CheckSpec, Job, Probe, Source};
 
 use crate::agent::RunningAgent;
 use crate::http_client::{self, Fetch};
@@ -71,7 +71,7 @@ pub(crate) fn start(agent: Arc<RunningAgent>, job: Job) {
 
 async fn run(agent: &RunningAgent, job: &Job) -> Outcome {
     let (CheckSpec { definition, options, .. }, settings) = (&job.spec, agent.tls.settings());
-    let limit = uwasa_config::consul::definitions::check_timeout(definition);
+    let limit = uwasa_consul_config::consul::definitions::check_timeout(definition);
     let server_name = &options.tls_server_name;
     let tls = options
         .use_tls

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
-use uwasa_catalog::entry::{CRITICAL, PASSING, WARNING};
+use uwasa_consul_core::entry::{CRITICAL, PASSING, WARNING};
 use uwasa_core::duration;
 
 use super::Outcome;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use uwasa_catalog::syntax::{self, Entry, Node};
+use uwasa_consul_core::syntax::{self, Entry, Node};
 
 use super::show::{Printer, plain};
 use super::{AclError, Kind};

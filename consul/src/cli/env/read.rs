@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use tokio::time::sleep;
 use uwasa_agent::go::base64;
-use uwasa_catalog::http::target::clean;
+use uwasa_consul_core::http::target::clean;
 
 use super::variables::Keys;
 use crate::cli::api::{Api, ApiError, parse, path, successful};

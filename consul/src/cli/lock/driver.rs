@@ -1,7 +1,7 @@
 //! Carries out the requests and timers of a [`Lock`].
 
 use futures_util::future::LocalBoxFuture;
-use uwasa_catalog::lock::{Event, Lane, Lock, MONITOR_RETRIES, Output, Reply, Settings};
+use uwasa_consul_core::lock::{Event, Lane, Lock, MONITOR_RETRIES, Output, Reply, Settings};
 
 use crate::cli::api::{ApiError, path};
 use crate::cli::session::Session;

@@ -18,7 +18,7 @@ pub(in crate::cli) enum LockError {
     #[error("-timeout and -try are the same setting: give only one")]
     TimeoutAndTry,
     #[error(transparent)]
-    Acquire(uwasa_catalog::lock::Error<ApiError>),
+    Acquire(uwasa_consul_core::lock::Error<ApiError>),
     #[error("Error running handler: {0}")]
     Start(#[from] StartError),
 }

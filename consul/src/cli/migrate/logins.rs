@@ -1,8 +1,8 @@
 //! Whether the logins that work under Consul will work after the move.
 
 use serde_json::Value;
-use uwasa_catalog::jwt;
-use uwasa_catalog::login::{Finding, Review};
+use uwasa_consul_core::jwt;
+use uwasa_consul_core::login::{Finding, Review};
 
 use super::Report;
 use crate::cli::call::Call;

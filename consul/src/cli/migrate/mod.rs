@@ -9,9 +9,9 @@ use std::path::Path;
 
 use serde_json::Value;
 use tempfile::NamedTempFile;
-use uwasa_catalog::acl::DefaultPolicy;
-use uwasa_catalog::local::Item;
-use uwasa_catalog::store::restore::consul::Inventory;
+use uwasa_consul_core::acl::DefaultPolicy;
+use uwasa_consul_core::local::Item;
+use uwasa_consul_core::store::restore::consul::Inventory;
 
 use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, CliError, Context as _, QUERYING};

@@ -8,10 +8,10 @@ use futures_util::future::join_all;
 use serde_json::Value;
 use tokio::time::timeout;
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::agent::ConsulServer;
-use uwasa_catalog::api;
-use uwasa_catalog::rpc::Hello;
 use uwasa_consul_adapter::try_reads;
+use uwasa_consul_core::agent::ConsulServer;
+use uwasa_consul_core::api;
+use uwasa_consul_core::rpc::Hello;
 
 use super::Report;
 use crate::cli::call::Call;

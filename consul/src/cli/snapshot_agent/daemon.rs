@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
-use uwasa_catalog::lock::{Error, Event};
+use uwasa_consul_core::lock::{Error, Event};
 use uwasa_platform_runtime::service::{self, State};
 
 use super::backups::{Backups, now};

@@ -1,7 +1,7 @@
 //! The lists under `backup_destinations`.
 
 use serde_json::Value;
-use uwasa_catalog::fields::Fields;
+use uwasa_consul_core::fields::Fields;
 
 /// Reads each block of a list. The parser replaces a list of one block by that block, so both forms arrive here.
 pub(super) fn each<T>(

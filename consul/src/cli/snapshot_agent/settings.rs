@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use tracing::Level;
 use uwasa_agent::log::parse_level;
-use uwasa_catalog::fields::Fields;
+use uwasa_consul_core::fields::Fields;
 use uwasa_core::duration;
 use uwasa_core::time::SECOND;
 

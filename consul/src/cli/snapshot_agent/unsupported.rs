@@ -1,6 +1,6 @@
 //! Refuses the features of Consul's snapshot agent that this one lacks: cloud storage, and the login.
 
-use uwasa_catalog::fields::Fields;
+use uwasa_consul_core::fields::Fields;
 
 use super::{SnapshotAgentError, destinations};
 

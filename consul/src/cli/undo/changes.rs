@@ -6,9 +6,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
-use uwasa_catalog::acl::format_time;
-use uwasa_catalog::storage::history::{Change, Effect, Item, Token, changes};
-use uwasa_catalog::store::Row;
+use uwasa_consul_core::acl::format_time;
+use uwasa_consul_core::storage::history::{Change, Effect, Item, Token, changes};
+use uwasa_consul_core::store::Row;
 
 use super::source::{Progress, directory};
 use super::{UndoError, printable};

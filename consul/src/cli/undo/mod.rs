@@ -1,5 +1,5 @@
 //! The commands that read earlier keys from a backup or a data directory: `kv history`, `kv restore` and `kv export -from`.
-//! [`uwasa_catalog::storage::history`] makes their decisions.
+//! [`uwasa_consul_core::storage::history`] makes their decisions.
 
 mod changes;
 mod restore;
@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::io;
 
 use uwasa_agent::go::errors::os_text;
-use uwasa_catalog::storage::history::HistoryError;
+use uwasa_consul_core::storage::history::HistoryError;
 use uwasa_core::text::shown;
 
 use super::api::ApiError;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use serde_json::Value;
 use uwasa_agent::go::base64;
-use uwasa_catalog::acl::ANONYMOUS_SECRET;
-use uwasa_catalog::storage::history::{Action, Batch, Listed, Plan, Skip, Step};
+use uwasa_consul_core::acl::ANONYMOUS_SECRET;
+use uwasa_consul_core::storage::history::{Action, Batch, Listed, Plan, Skip, Step};
 
 use super::source::Source;
 use super::{UndoError, WriteError, printable};

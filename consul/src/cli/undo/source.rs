@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::Path;
 
-use uwasa_catalog::storage::history::{Point, Rows, keys_before, rows_of};
+use uwasa_consul_core::storage::history::{Point, Rows, keys_before, rows_of};
 use uwasa_core::time::duration_nanos;
 
 use super::{UndoError, printable};

@@ -11,7 +11,7 @@ use std::io::Write as _;
 
 use bytes::{Buf as _, BytesMut};
 use httlib_huffman::DecoderSpeed;
-use uwasa_catalog::http::target::is_escaped;
+use uwasa_consul_core::http::target::is_escaped;
 
 /// The most bytes of a request's target and headers.
 pub(super) const HEAD_BYTES_MAX: u32 = 96 << 10;

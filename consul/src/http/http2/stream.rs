@@ -13,7 +13,7 @@ use hyper::header::{HOST, HeaderName};
 use hyper::{Method, Request, StatusCode};
 use tokio::sync::oneshot;
 use uwasa_agent::task;
-use uwasa_catalog::http::Response;
+use uwasa_consul_core::http::Response;
 
 use super::Connection;
 use super::response::{self, Progress, Slice};

@@ -15,7 +15,7 @@ use std::sync::Mutex;
 use std::thread::scope;
 
 use serde_json::Value;
-use uwasa_catalog::agent::VERSION;
+use uwasa_consul_core::agent::VERSION;
 
 use checks::Stage;
 

@@ -9,9 +9,10 @@ fn postgresql_has_one_primary_and_loses_nothing_when_it_dies_with_the_leading_se
     if !heavy {
         return uwasa_testkit::report_skip("UWASA_HEAVY is not 1");
     }
-    let status = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../e2e/patroni/failover"))
-        .args(["--short", env!("CARGO_BIN_EXE_consul")])
-        .status()
-        .expect("the script starts");
+    let status =
+        Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/e2e/patroni/failover"))
+            .args(["--short", env!("CARGO_BIN_EXE_consul")])
+            .status()
+            .expect("the script starts");
     assert!(status.success(), "{status}; its own words are above");
 }

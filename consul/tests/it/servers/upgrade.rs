@@ -1,4 +1,4 @@
-//! Clusters that mix this version with the previous release, whose binary `e2e/previous-release` builds, and the data
+//! Clusters that mix this version with the previous release, whose binary `tests/e2e/previous-release` builds, and the data
 //! directories of earlier releases.
 
 use std::collections::BTreeSet;
@@ -28,7 +28,7 @@ const PREVIOUS: &str = "UWASA_PREVIOUS_CONSUL";
 /// Starts three servers and a client of the previous release. Returns `None` without its binary.
 pub(super) fn old_cluster() -> Option<Cluster> {
     let Some(old) = std::env::var_os(PREVIOUS).map(PathBuf::from) else {
-        skip(REQUIRE_PEER, &format!("{PREVIOUS} is not set: see e2e/previous-release"));
+        skip(REQUIRE_PEER, &format!("{PREVIOUS} is not set: see tests/e2e/previous-release"));
         return None;
     };
     let mut cluster = Cluster::prepared(3, 1);

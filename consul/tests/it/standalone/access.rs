@@ -6,7 +6,7 @@ use std::net::{Shutdown, TcpStream};
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use uwasa_catalog::{api, entry};
+use uwasa_consul_core::{api, entry};
 use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::{dev, server};

@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
-use uwasa_catalog::rpc::{Hello, LEVEL};
+use uwasa_consul_core::rpc::{Hello, LEVEL};
 use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use crate::support::agent::{Agent, call};
@@ -70,7 +70,7 @@ fn silent_connections_to_both_ports_do_not_use_up_the_descriptors() {
     agent.start().ready();
     let (mut client, mut hello) = (Hello::default(), Vec::new());
     client.level = LEVEL;
-    uwasa_catalog::entry::encode(&client, &mut hello);
+    uwasa_consul_core::entry::encode(&client, &mut hello);
     let length = u32::try_from(hello.len()).unwrap().to_le_bytes();
     let greeting = [&b"uwasa-s\x01"[..], &length, &hello].concat();
     let _silent = [stall(&agent, 8300, 300, &greeting), stall(&agent, 8500, 300, b"")];

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use nix::sys::signal::Signal;
 use serde_json::json;
-use uwasa_catalog::raft::record::{self, Next};
+use uwasa_consul_core::raft::record::{self, Next};
 use uwasa_testkit::wait::wait_for;
 
 use super::page::Page;

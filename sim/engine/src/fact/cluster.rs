@@ -1,6 +1,6 @@
 //! The payloads of facts about agents, services, lookups and locks.
 
-pub use uwasa_server_types::SessionEnd;
+pub use uwasa_consul_types::SessionEnd;
 use uwasa_sim_base::{Nanos, NodeIndex};
 use uwasa_sim_scenario::{LookupKind, Watched};
 

@@ -1,6 +1,6 @@
 //! What goes into the local state of an agent, and what comes of it.
 
-use uwasa_server_types::Item;
+use uwasa_consul_types::Item;
 use uwasa_sim_base::Nanos;
 use uwasa_sim_scenario::Edit;
 

@@ -1,6 +1,6 @@
 //! What happens at servers and between them and their clients.
 
-use uwasa_server_types::Vote;
+use uwasa_consul_types::Vote;
 use uwasa_sim_base::{Nanos, NodeIndex};
 use uwasa_sim_scenario::Watched;
 
@@ -162,7 +162,7 @@ pub enum ServerFact {
     /// A service or check of a host changes in the catalog, at the first server that applies it.
     Stored {
         host: NodeIndex,
-        item: uwasa_server_types::Item,
+        item: uwasa_consul_types::Item,
         health: Option<Health>,
     },
     /// That server has applied several writes to the node of an instance at once. `Listed` shows only their result.

@@ -18,7 +18,7 @@ use crate::digest::Digest;
 use crate::fact::WorldView;
 use crate::net::Fabric;
 use crate::observer::Observers;
-use uwasa_server_types::Contact;
+use uwasa_consul_types::Contact;
 
 /// The application of one world, on all its hosts.
 ///

@@ -5,6 +5,7 @@ mod legacy;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use uwasa_consul_types::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_core::command::Command;
 use uwasa_core::config::StateRules;
 use uwasa_core::io::{Cx, OpId};
@@ -13,7 +14,6 @@ use uwasa_core::retry::{JoinLoop, JoinRetry, Step};
 use uwasa_core::time::{Instant, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_core::why::Source;
-use uwasa_server_types::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Start};
 
 use super::World;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use hyper::StatusCode;
 use serde_json::json;
 use tokio::task::JoinSet;
-use uwasa_catalog::lock::{
+use uwasa_consul_core::lock::{
     Error, Event, Lane, Lock, Loss, MONITOR_RETRIES, Output, RETRY_INTERVAL, Reply, Request,
     Session, Settings,
 };

@@ -1,8 +1,8 @@
 //! The configuration file of a `consul` agent.
 
 use serde_json::{Value, json};
-use uwasa_config::consul::RawConfig;
-use uwasa_config::consul::keys::GossipConfig;
+use uwasa_consul_config::consul::RawConfig;
+use uwasa_consul_config::consul::keys::GossipConfig;
 use uwasa_core::config::Options;
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_sim_scenario::{Check, Datacenter, Nanos, NodeIndex, Servers};

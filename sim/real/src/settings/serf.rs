@@ -1,7 +1,7 @@
 //! The configuration file of a `serf` agent.
 
 use serde_json::{Value, json};
-use uwasa_config::serf::{Config, gossip_takes, profile};
+use uwasa_consul_config::serf::{Config, gossip_takes, profile};
 use uwasa_core::keyring::Keyring;
 use uwasa_sim_scenario::{Datacenter, NodeIndex};
 

@@ -1,6 +1,6 @@
 //! `[acl]`: the ACL settings of all agents, in all datacenters.
 
-use uwasa_server_types::{DefaultPolicy, DownPolicy};
+use uwasa_consul_types::{DefaultPolicy, DownPolicy};
 
 use super::Servers;
 use crate::field::Field;

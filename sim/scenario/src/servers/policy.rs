@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use uwasa_server_types::AutopilotConfig;
+use uwasa_consul_types::AutopilotConfig;
 
 use super::read::SERVERS_MAX;
 use crate::Nanos;

@@ -1,6 +1,6 @@
 //! `servers`, and the blocks of a scenario that need them.
 
-use uwasa_server_types::Mutant;
+use uwasa_consul_types::Mutant;
 
 use super::{
     AgentSettings, Around, Federation, ServerMutant, Servers, actions, agent, api, clients, remote,

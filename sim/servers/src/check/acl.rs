@@ -4,8 +4,8 @@ mod history;
 mod logins;
 mod rules;
 
-use uwasa_catalog::acl::DefaultPolicy;
-use uwasa_catalog::agent::DownPolicy;
+use uwasa_consul_core::acl::DefaultPolicy;
+use uwasa_consul_core::agent::DownPolicy;
 use uwasa_sim_base::{Nanos, seconds};
 use uwasa_sim_engine::fact::acl::{ANONYMOUS, Content, Decision, Kind, Object, Use, Verdict};
 use uwasa_sim_scenario::{AclPlan, ActionKind, NodeIndex, Role, Servers};

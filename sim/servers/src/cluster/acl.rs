@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use uwasa_catalog::acl::{ANONYMOUS_SECRET, Secret};
-use uwasa_catalog::agent::{AclSettings, Agent};
-use uwasa_catalog::http::TokenKind;
-use uwasa_catalog::store::Store;
+use uwasa_consul_core::acl::{ANONYMOUS_SECRET, Secret};
+use uwasa_consul_core::agent::{AclSettings, Agent};
+use uwasa_consul_core::http::TokenKind;
+use uwasa_consul_core::store::Store;
 use uwasa_sim_engine::fact::acl::ANONYMOUS;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Servers};
 

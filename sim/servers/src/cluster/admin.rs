@@ -1,9 +1,9 @@
 //! What operators do to servers and to their data directories.
 
-use uwasa_catalog::agent::{ClusterError, Response};
-use uwasa_catalog::api::{Operation, Operator, Request};
-use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
-use uwasa_catalog::storage::{
+use uwasa_consul_core::agent::{ClusterError, Response};
+use uwasa_consul_core::api::{Operation, Operator, Request};
+use uwasa_consul_core::rpc::{RpcRequest, RpcResponse};
+use uwasa_consul_core::storage::{
     Files as _, MOVED, MOVED_NOW, MemoryFiles, RECOVER, StorageError, last_entry,
 };
 use uwasa_sim_engine::fact::{DiskDamage, ServerFact};

@@ -13,10 +13,10 @@ mod tokens;
 
 use bytes::Bytes;
 use uuid::Uuid;
-use uwasa_catalog::agent::{ClusterError, Input, RequestId, Response};
-use uwasa_catalog::api::{Body, RequestContext};
-use uwasa_catalog::http::{self, Parsed};
-use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
+use uwasa_consul_core::agent::{ClusterError, Input, RequestId, Response};
+use uwasa_consul_core::api::{Body, RequestContext};
+use uwasa_consul_core::http::{self, Parsed};
+use uwasa_consul_core::rpc::{RpcRequest, RpcResponse};
 use uwasa_core::rng::Rng;
 use uwasa_sim_engine::fact::{CacheUse, CallResult, HostState, RemoteCall, ServerFact};
 use uwasa_sim_engine::net::LOOPBACK_DELAY;
@@ -85,7 +85,7 @@ fn outcome(result: Result<Response, ClusterError>) -> Outcome {
     let reply = response.into_reply().ok_or_else(|| failed(&ClusterError::UnexpectedResponse))?;
     let body = match reply.result {
         Ok(Body::Json(body) | Body::Value(body)) => Some(body),
-        Ok(_) | Err(uwasa_catalog::api::Error::NotFound(_)) => None,
+        Ok(_) | Err(uwasa_consul_core::api::Error::NotFound(_)) => None,
         Err(error) => return Err(failed(&error)),
     };
     Ok(Answer { body, index: reply.read.map_or(0, |(index, _)| index), cache })

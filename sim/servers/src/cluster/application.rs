@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use uwasa_catalog::agent::Input;
+use uwasa_consul_core::agent::Input;
 use uwasa_core::event::{MemberEvent, UserEvent};
 use uwasa_core::pool::Pool;
 use uwasa_sim_engine::fact::WorldView;
@@ -13,7 +13,7 @@ use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, Variant, f
 
 use super::Cluster;
 use super::host::Task;
-use uwasa_catalog::agent::join::Contact;
+use uwasa_consul_core::agent::join::Contact;
 use uwasa_core::time::Instant;
 
 impl Cluster {

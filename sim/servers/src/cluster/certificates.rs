@@ -11,8 +11,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use uuid::Uuid;
-use uwasa_catalog::acl::Secret;
-use uwasa_catalog::auto_encrypt::{Admission, Keeper, Names, Renewal};
+use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::auto_encrypt::{Admission, Keeper, Names, Renewal};
 use uwasa_sim_engine::fact::guard::CertificateFact;
 use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
@@ -41,7 +41,7 @@ pub(super) struct Tls {
     admission: Admission,
     /// The CA by which it has accepted these links of clients.
     trusted: Option<Uuid>,
-    client_links: Vec<uwasa_catalog::agent::LinkId>,
+    client_links: Vec<uwasa_consul_core::agent::LinkId>,
 }
 
 /// A request for a certificate, from its sending to its answer.

@@ -1,8 +1,8 @@
 //! Runs `consul operator claim-clients` over the simulated gossip, and reports which cluster each client has chosen.
 
 use bytes::Bytes;
-use uwasa_catalog::agent::{Claim, Input};
-use uwasa_catalog::http;
+use uwasa_consul_core::agent::{Claim, Input};
+use uwasa_consul_core::http;
 use uwasa_core::command::Command;
 use uwasa_core::event::UserEvent;
 use uwasa_core::time::{Instant, duration_nanos};

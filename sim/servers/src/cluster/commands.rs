@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use uuid::Uuid;
-use uwasa_catalog::agent::{ClusterError, Response};
-use uwasa_catalog::api::Body;
-use uwasa_catalog::http::{self, Parsed, target::encode};
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_consul_core::agent::{ClusterError, Response};
+use uwasa_consul_core::api::Body;
+use uwasa_consul_core::http::{self, Parsed, target::encode};
+use uwasa_consul_core::rpc::RpcRequest;
 use uwasa_sim_engine::fact::ServerFact;
 use uwasa_sim_engine::fact::guard::{CertificateFact, StateFact, Verified};
 use uwasa_sim_scenario::{Nanos, NodeIndex};

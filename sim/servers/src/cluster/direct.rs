@@ -1,11 +1,11 @@
 //! The reads that `consul` answers from a server's published state, without asking its agent.
 
 use hickory_proto::op::Message;
-use uwasa_catalog::acl::Authorizer;
-use uwasa_catalog::agent::Response;
-use uwasa_catalog::api::{Format, Operation};
-use uwasa_catalog::dns::{Outcome, QueryContext, Source, answer_as};
-use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, RpcResponse};
+use uwasa_consul_core::acl::Authorizer;
+use uwasa_consul_core::agent::Response;
+use uwasa_consul_core::api::{Format, Operation};
+use uwasa_consul_core::dns::{Outcome, QueryContext, Source, answer_as};
+use uwasa_consul_core::rpc::{DnsQuestion, RpcRequest, RpcResponse};
 use uwasa_core::time::Instant;
 use uwasa_sim_scenario::NodeIndex;
 

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use uwasa_catalog::agent::Input;
-use uwasa_catalog::raft::LogId;
-use uwasa_catalog::storage::{Compaction, Files, Job, Lane, MemoryFiles};
+use uwasa_consul_core::agent::Input;
+use uwasa_consul_core::raft::LogId;
+use uwasa_consul_core::storage::{Compaction, Files, Job, Lane, MemoryFiles};
 use uwasa_core::rng::Rng;
 use uwasa_sim_engine::fact::guard::HistoryFact;
 use uwasa_sim_engine::fact::{DiskDamage, HostState, ServerFact};

@@ -8,10 +8,10 @@ use std::net::Ipv4Addr;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use uwasa_catalog::agent::{LinkId, Output, Response};
-use uwasa_catalog::egress::{BUDGET_BYTES, Backlog, Budget, Caller, FairQueue, Refusal};
-use uwasa_catalog::mutant::Mutant;
-use uwasa_catalog::rpc::{Message, RpcResponse};
+use uwasa_consul_core::agent::{LinkId, Output, Response};
+use uwasa_consul_core::egress::{BUDGET_BYTES, Backlog, Budget, Caller, FairQueue, Refusal};
+use uwasa_consul_core::mutant::Mutant;
+use uwasa_consul_core::rpc::{Message, RpcResponse};
 use uwasa_core::time::Instant;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 

@@ -2,8 +2,8 @@
 
 use std::net::SocketAddr;
 
-use uwasa_catalog::agent::{Input, LinkId};
-use uwasa_catalog::rpc::{Hello, Message};
+use uwasa_consul_core::agent::{Input, LinkId};
+use uwasa_consul_core::rpc::{Hello, Message};
 use uwasa_core::time::Instant;
 use uwasa_sim_engine::fact::{HostState, Moment, RemoteCall, ServerFact, WriteId};
 use uwasa_sim_engine::world::host::ProcessId;

@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use uwasa_catalog::mutant::Planted;
-use uwasa_catalog::storage::StorageError;
-use uwasa_catalog::storage::history::{Event, HistoryError, Retention, read};
+use uwasa_consul_core::mutant::Planted;
+use uwasa_consul_core::storage::StorageError;
+use uwasa_consul_core::storage::history::{Event, HistoryError, Retention, read};
 use uwasa_sim_engine::fact::ServerFact;
 use uwasa_sim_engine::fact::guard::{HistoryFact, StateFact};
 use uwasa_sim_scenario::{NodeIndex, Servers};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use uuid::Uuid;
-use uwasa_catalog::store::Store;
+use uwasa_consul_core::store::Store;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_engine::fact::{ServerFact, SessionEnd};
 use uwasa_sim_scenario::{NodeIndex, Servers};

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use uwasa_catalog::agent::{
+use uwasa_consul_core::agent::{
     Agent, AgentTokens, Claim, ClusterError, Input, LinkId, Member, MemberStatus, Output,
     RequestId, Response,
 };
-use uwasa_catalog::api::RequestContext;
-use uwasa_catalog::entry::Coordinate;
-use uwasa_catalog::local::{Item, Job, OUTPUT_MAX, Record};
-use uwasa_catalog::rpc::{Message, RpcRequest};
+use uwasa_consul_core::api::RequestContext;
+use uwasa_consul_core::entry::Coordinate;
+use uwasa_consul_core::local::{Item, Job, OUTPUT_MAX, Record};
+use uwasa_consul_core::rpc::{Message, RpcRequest};
 use uwasa_core::rng::Rng;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::guard::Charge;
@@ -69,7 +69,7 @@ pub(super) enum Task {
     ReadWan(Inbound),
     Submit(Caller, Box<RpcRequest>),
     /// A Raft frame of this server that has left its connection.
-    LateFrame(uwasa_catalog::entry::ServerId, bytes::Bytes),
+    LateFrame(uwasa_consul_core::entry::ServerId, bytes::Bytes),
     /// The Raft thread takes the inputs that wait for it.
     Batch {
         stays_busy: bool,
@@ -101,7 +101,7 @@ impl Task {
 /// The process of an agent, and all that ends with it.
 pub(super) struct Process {
     pub(super) agent: Agent,
-    pub(super) dns_cache: uwasa_catalog::dns::AnswerCache,
+    pub(super) dns_cache: uwasa_consul_core::dns::AnswerCache,
     pub(super) egress: Option<Box<super::egress::Egress>>,
     tasks: VecDeque<Task>,
     /// What blocked sockets hold back, in both directions.
@@ -378,7 +378,7 @@ impl Cluster {
             Task::LateFrame(from, bytes) => {
                 process
                     .agent
-                    .handle_at_server(uwasa_catalog::server::Input::Raft(from, bytes), now);
+                    .handle_at_server(uwasa_consul_core::server::Input::Raft(from, bytes), now);
             }
             Task::Batch { stays_busy } => process.agent.run_server_batch(stays_busy, now),
             // Every task ends with that.

@@ -4,8 +4,8 @@
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine as _};
 use serde_json::{Value, json};
-use uwasa_catalog::jwt::{Material, key_set};
-use uwasa_catalog::login::{Job, Report};
+use uwasa_consul_core::jwt::{Material, key_set};
+use uwasa_consul_core::login::{Job, Report};
 use uwasa_sim_scenario::Nanos;
 
 use super::SECOND;

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use uwasa_catalog::entry::{Change, Entry, KeyChange, Membership, ServerId};
-use uwasa_catalog::http::target::clean;
-use uwasa_catalog::replica::{ClusterId, Replica};
-use uwasa_catalog::rpc::Hello;
-use uwasa_catalog::store::Store;
+use uwasa_consul_core::entry::{Change, Entry, KeyChange, Membership, ServerId};
+use uwasa_consul_core::http::target::clean;
+use uwasa_consul_core::replica::{ClusterId, Replica};
+use uwasa_consul_core::rpc::Hello;
+use uwasa_consul_core::store::Store;
 use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_sim_engine::fact::{CommittedEntry, Health, ServerFact, Version, WriteId};
 use uwasa_sim_scenario::{LookupKind, NodeIndex, Scenario, Servers, Watched};

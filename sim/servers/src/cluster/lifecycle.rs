@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use uuid::Builder;
-use uwasa_catalog::agent::{self, Agent, Input, Member, MemberStatus};
-use uwasa_catalog::entry::Peer;
-use uwasa_catalog::http::TokenKind;
-use uwasa_catalog::mutant::Planted;
-use uwasa_catalog::server;
+use uwasa_consul_core::agent::{self, Agent, Input, Member, MemberStatus};
+use uwasa_consul_core::entry::Peer;
+use uwasa_consul_core::http::TokenKind;
+use uwasa_consul_core::mutant::Planted;
+use uwasa_consul_core::server;
 use uwasa_core::event::{MemberEvent, MemberEventKind};
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::rng::Rng;

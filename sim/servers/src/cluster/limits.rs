@@ -1,9 +1,9 @@
 //! The rate limits of simulated agents, and the facts about the requests that meet them. The classes of requests are those of
 //! docs/consul/load.md, and share no code with the product.
 
-use uwasa_catalog::agent::{Output, RateLimits, Response};
-use uwasa_catalog::api::{self, Consistency, Mutation, Operation, Query};
-use uwasa_catalog::rpc::{Message, RpcRequest, RpcResponse};
+use uwasa_consul_core::agent::{Output, RateLimits, Response};
+use uwasa_consul_core::api::{self, Consistency, Mutation, Operation, Query};
+use uwasa_consul_core::rpc::{Message, RpcRequest, RpcResponse};
 use uwasa_sim_engine::fact::ServerFact;
 use uwasa_sim_engine::fact::guard::{Charge, RequestClass};
 use uwasa_sim_scenario::{Limits, NodeIndex, Servers};

@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use uwasa_catalog::agent::{Input, LinkId};
-use uwasa_catalog::replica;
-use uwasa_catalog::rpc::Message;
+use uwasa_consul_core::agent::{Input, LinkId};
+use uwasa_consul_core::replica;
+use uwasa_consul_core::rpc::Message;
 use uwasa_core::rng::Rng;
 use uwasa_sim_engine::fact::ServerFact;
 use uwasa_sim_engine::net::Fabric;

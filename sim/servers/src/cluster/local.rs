@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 use uuid::Uuid;
-use uwasa_catalog::agent::RequestId;
-use uwasa_catalog::entry::{CRITICAL, PASSING};
-use uwasa_catalog::http::{self, Parsed, target::encode};
-use uwasa_catalog::local::{Item, Local};
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_consul_core::agent::RequestId;
+use uwasa_consul_core::entry::{CRITICAL, PASSING};
+use uwasa_consul_core::http::{self, Parsed, target::encode};
+use uwasa_consul_core::local::{Item, Local};
+use uwasa_consul_core::rpc::RpcRequest;
 use uwasa_core::time::duration_nanos;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::{HostState, LocalStep, ServerFact, check_id};

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use uwasa_catalog::raft::LogId;
-use uwasa_catalog::replica::{ClusterId, Replica};
-use uwasa_catalog::store::Store;
+use uwasa_consul_core::raft::LogId;
+use uwasa_consul_core::replica::{ClusterId, Replica};
+use uwasa_consul_core::store::Store;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_engine::fact::guard::StateFact;
 use uwasa_sim_engine::fact::{Registered, ServerFact, Sight, WriteId};
@@ -285,8 +285,8 @@ impl Cluster {
 }
 
 fn registered<'a>(
-    services: impl Iterator<Item = &'a uwasa_catalog::entry::Service>,
-    checks: impl Iterator<Item = &'a uwasa_catalog::entry::Check>,
+    services: impl Iterator<Item = &'a uwasa_consul_core::entry::Service>,
+    checks: impl Iterator<Item = &'a uwasa_consul_core::entry::Check>,
 ) -> Registered {
     let services = services.map(|service| service.id.clone()).filter(|id| id != "consul");
     let checks = checks.filter(|check| check.id != super::ledger::SERF_HEALTH);

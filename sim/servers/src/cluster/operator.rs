@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use uuid::Uuid;
-use uwasa_catalog::agent::restore::{Next, Restore};
-use uwasa_catalog::agent::{self, ClusterError, Response};
-use uwasa_catalog::rpc::{BackupCall, RpcRequest};
-use uwasa_catalog::store::Snapshot;
-use uwasa_catalog::store::restore::{Backup, Origin, read_backup};
+use uwasa_consul_core::agent::restore::{Next, Restore};
+use uwasa_consul_core::agent::{self, ClusterError, Response};
+use uwasa_consul_core::rpc::{BackupCall, RpcRequest};
+use uwasa_consul_core::store::Snapshot;
+use uwasa_consul_core::store::restore::{Backup, Origin, read_backup};
 use uwasa_sim_engine::fact::ServerFact;
 use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex, Trigger};
 

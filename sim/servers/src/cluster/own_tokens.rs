@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use uuid::Builder;
-use uwasa_catalog::acl::{DefaultPolicy, Resource, Secret};
-use uwasa_catalog::http::TokenKind;
+use uwasa_consul_core::acl::{DefaultPolicy, Resource, Secret};
+use uwasa_consul_core::http::TokenKind;
 use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 

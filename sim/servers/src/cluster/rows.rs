@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use uwasa_catalog::entry::{Check, Service};
-use uwasa_catalog::local::Item;
+use uwasa_consul_core::entry::{Check, Service};
+use uwasa_consul_core::local::Item;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_engine::fact::Health;
 

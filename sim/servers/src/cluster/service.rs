@@ -2,8 +2,8 @@
 
 use std::net::Ipv4Addr;
 
-use uwasa_catalog::entry::{self, CRITICAL, PASSING, WARNING};
-use uwasa_catalog::local::{
+use uwasa_consul_core::entry::{self, CRITICAL, PASSING, WARNING};
+use uwasa_consul_core::local::{
     CheckKind, Job, Local, LocalCheckDefinition, OUTPUT_MAX, ServiceDefinition, ServiceSpec,
 };
 use uwasa_core::time::duration_nanos;

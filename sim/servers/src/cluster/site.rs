@@ -4,7 +4,7 @@ use std::any::Any;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use uwasa_catalog::agent::{Input, WanMember};
+use uwasa_consul_core::agent::{Input, WanMember};
 use uwasa_sim_engine::fact::acl::AclEvent;
 use uwasa_sim_engine::fact::{
     Answered, GroundTruth, HostState, KeyAccess, KvOperation, ServerFact,

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_catalog::storage::Files as _;
+use uwasa_consul_core::storage::Files as _;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_engine::world::application::Effect;

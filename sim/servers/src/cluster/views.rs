@@ -5,10 +5,10 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use uuid::Uuid;
-use uwasa_catalog::acl::Authorizer;
-use uwasa_catalog::acl::Resource::{Key, Node, Service};
-use uwasa_catalog::agent::{Response, SharedSnapshot, ViewState};
-use uwasa_catalog::store::{NodeRow, Store, Topic};
+use uwasa_consul_core::acl::Authorizer;
+use uwasa_consul_core::acl::Resource::{Key, Node, Service};
+use uwasa_consul_core::agent::{Response, SharedSnapshot, ViewState};
+use uwasa_consul_core::store::{NodeRow, Store, Topic};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_engine::fact::{ServerFact, ViewFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use uwasa_catalog::agent::Agent;
+use uwasa_consul_core::agent::Agent;
 use uwasa_core::time::Instant;
 use uwasa_sim_scenario::{ActionKind, Nanos, Servers};
 

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use uwasa_catalog::agent::{Input, LinkId};
-use uwasa_catalog::entry::ServerId;
-use uwasa_catalog::rpc::Message;
+use uwasa_consul_core::agent::{Input, LinkId};
+use uwasa_consul_core::entry::ServerId;
+use uwasa_consul_core::rpc::Message;
 use uwasa_sim_engine::fact::ServerFact;
 use uwasa_sim_scenario::{ActionKind, Nanos, NodeIndex};
 

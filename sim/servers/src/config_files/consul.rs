@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Map, Value as Json, json};
-use uwasa_config::consul::declare::key;
-use uwasa_config::consul::keys::{
+use uwasa_consul_config::consul::declare::key;
+use uwasa_consul_config::consul::keys::{
     AgentConfig, AutopilotKeys, DnsConfig, GossipConfig, HttpConfig, LimitsConfig, RaftConfig,
 };
-use uwasa_config::consul::{RawConfig, file, values};
-use uwasa_config::serf::Gossip;
+use uwasa_consul_config::consul::{RawConfig, file, values};
+use uwasa_consul_config::serf::Gossip;
 use uwasa_core::config::Options;
 use uwasa_sim_scenario::config_files::Source;
 use uwasa_sim_scenario::config_files::account::{Account, PROGRAMS, WARM};

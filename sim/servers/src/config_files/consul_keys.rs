@@ -1,7 +1,7 @@
 //! What each declared key of `consul` means in a simulation. A test proves the table for every key.
 
-use uwasa_config::consul::declare::Effect;
-use uwasa_config::consul::keys::KEYS;
+use uwasa_consul_config::consul::declare::Effect;
+use uwasa_consul_config::consul::keys::KEYS;
 use uwasa_sim_scenario::config_files::account::{
     API, FILES, HOSTS, JOINS, LOGS, PROGRAMS, SIGNALS, UNUSED,
 };

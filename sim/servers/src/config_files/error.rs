@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use thiserror::Error;
-use uwasa_config::consul::definitions::InvalidDefinition;
-use uwasa_config::consul::error::{ParseError, ValueError};
+use uwasa_consul_config::consul::definitions::InvalidDefinition;
+use uwasa_consul_config::consul::error::{ParseError, ValueError};
 use uwasa_sim_base::input::InputError;
 
 use super::sources::Sign;

@@ -1,7 +1,7 @@
 //! An agent's gossip options as the scenario's `config` table.
 
 use serde_json::{Value as Json, json};
-use uwasa_config::serf::Gossip;
+use uwasa_consul_config::serf::Gossip;
 use uwasa_core::config::Options;
 use uwasa_core::config::settings::Value;
 use uwasa_sim_scenario::config_files::account::Account;

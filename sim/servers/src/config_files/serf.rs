@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value as Json};
-use uwasa_config::go::base64;
-use uwasa_config::serf::{self, Config};
+use uwasa_consul_config::go::base64;
+use uwasa_consul_config::serf::{self, Config};
 use uwasa_core::keyring::{Key, Keyring};
 use uwasa_sim_scenario::config_files::Source;
 use uwasa_sim_scenario::config_files::account::{

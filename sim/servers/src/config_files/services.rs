@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
-use uwasa_catalog::local::{CheckKind, CheckSpec};
-use uwasa_config::consul::RawConfig;
-use uwasa_config::consul::definitions::{Definitions, check_timeout};
-use uwasa_config::consul::keys::CheckConfig;
+use uwasa_consul_config::consul::RawConfig;
+use uwasa_consul_config::consul::definitions::{Definitions, check_timeout};
+use uwasa_consul_config::consul::keys::CheckConfig;
+use uwasa_consul_core::local::{CheckKind, CheckSpec};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_scenario::config_files::account::Account;
 use uwasa_sim_scenario::config_files::changes::{Changes, duration};

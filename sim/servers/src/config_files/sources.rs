@@ -5,10 +5,10 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use uwasa_config::consul::file::format_of;
-use uwasa_config::consul::{DEFINITION_KEYS, keys::KEYS};
-use uwasa_config::files::{self, Select, Unread};
-use uwasa_config::serf;
+use uwasa_consul_config::consul::file::format_of;
+use uwasa_consul_config::consul::{DEFINITION_KEYS, keys::KEYS};
+use uwasa_consul_config::files::{self, Select, Unread};
+use uwasa_consul_config::serf;
 use uwasa_sim_base::input;
 use uwasa_sim_scenario::config_files::Source;
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use serde_json::{Value as Json, json};
-use uwasa_config::consul::declare::Type;
-use uwasa_config::consul::file;
-use uwasa_config::consul::keys::{GossipConfig, KEYS};
+use uwasa_consul_config::consul::declare::Type;
+use uwasa_consul_config::consul::file;
+use uwasa_consul_config::consul::keys::{GossipConfig, KEYS};
 use uwasa_core::config::Options;
 use uwasa_core::config::settings::{Kind, SETTINGS};
 use uwasa_core::keyring::Keyring;
@@ -119,7 +119,7 @@ fn every_key_of_services_and_checks_changes_the_run_or_is_listed() {
 
 #[test]
 fn every_key_of_serf_changes_the_run_or_is_listed() {
-    use uwasa_config::serf;
+    use uwasa_consul_config::serf;
     let same_as_agent = |written: &Json, set: &Configured| {
         let flags = serf::Config { enable_compression: true, ..serf::Config::default() };
         let file = serf::decode(&written.to_string()).expect("a valid file");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use uwasa_catalog::agent::WanMember;
+use uwasa_consul_core::agent::WanMember;
 use uwasa_core::command::Command;
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;

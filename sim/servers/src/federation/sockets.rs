@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_catalog::agent::{Input, LinkId};
+use uwasa_consul_core::agent::{Input, LinkId};
 use uwasa_core::rng::Rng;
 use uwasa_sim_engine::world::host::ProcessId;
 use uwasa_sim_engine::world::workload::OperationKind;

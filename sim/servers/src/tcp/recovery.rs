@@ -105,7 +105,7 @@ impl<H: Hosts> Tcp<'_, H> {
 
 #[cfg(test)]
 mod tests {
-    use uwasa_catalog::rpc::Message;
+    use uwasa_consul_core::rpc::Message;
     use uwasa_core::rng::Rng;
     use uwasa_core::time::{MILLISECOND, SECOND};
     use uwasa_sim_engine::net::Fabric;

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::thread::scope;
 
 use serde_json::Value;
-use uwasa_catalog::agent::VERSION;
+use uwasa_consul_core::agent::VERSION;
 
 use crate::support::agent::program;
 use scene::Scene;

@@ -5,9 +5,9 @@ use std::net::TcpStream;
 
 use bytes::Bytes;
 use serde_json::json;
-use uwasa_catalog::entry::{Change, Deregistration};
-use uwasa_catalog::http::{self, Parsed, Request, RequestContext};
-use uwasa_catalog::rpc::{BackupCall, GossipCall, Message, ResolveCall, RpcRequest, Tunnelled};
+use uwasa_consul_core::entry::{Change, Deregistration};
+use uwasa_consul_core::http::{self, Parsed, Request, RequestContext};
+use uwasa_consul_core::rpc::{BackupCall, GossipCall, Message, ResolveCall, RpcRequest, Tunnelled};
 use uwasa_testkit::wait::DEADLINE;
 
 use super::{ROOT, cluster, ok};

@@ -2,7 +2,7 @@
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use uwasa_catalog::http::routes;
+use uwasa_consul_core::http::routes;
 use uwasa_testkit::wait::wait_for;
 
 use super::super::datacenters::dig;

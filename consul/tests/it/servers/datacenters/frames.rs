@@ -1,7 +1,7 @@
 //! The bytes that agents of each protocol level have exchanged stay readable.
 
 use bytes::{Buf as _, Bytes};
-use uwasa_catalog::rpc::{Message, RpcRequest, RpcResponse};
+use uwasa_consul_core::rpc::{Message, RpcRequest, RpcResponse};
 
 const HELLO: u8 = 3;
 

@@ -12,7 +12,7 @@ mod upkeep;
 use std::collections::BTreeSet;
 
 use toml::{Table, Value};
-use uwasa_server_types::Mutant;
+use uwasa_consul_types::Mutant;
 use uwasa_sim_scenario::Nanos;
 
 use super::document::{Document, span, table, texts, whole};
@@ -46,7 +46,7 @@ pub(super) struct Size {
     pub(super) nodes: usize,
 }
 
-/// Whether a planted bug is in `catalog`.
+/// Whether a planted bug is in `consul/core`.
 pub(super) fn has_mutant(name: &str) -> bool {
     Mutant::ALL
         .iter()

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use toml::{Table, Value};
-use uwasa_server_types::Mutant;
+use uwasa_consul_types::Mutant;
 use uwasa_sim_scenario::{Nanos, Spec, parse_duration};
 
 use super::clients::SERVICE;

@@ -1,6 +1,6 @@
 //! What pooled rules allow, by the list under "Rules" in `docs/consul/acl.md`. It shares no code with the product.
 
-use uwasa_catalog::acl::DefaultPolicy;
+use uwasa_consul_core::acl::DefaultPolicy;
 use uwasa_sim_engine::fact::acl::{Decision, Level, Rule};
 use uwasa_sim_scenario::AclPlan;
 

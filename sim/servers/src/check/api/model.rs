@@ -1,6 +1,6 @@
 //! The sequential model of the API: what one request does to the rows, and what it answers.
 //!
-//! It shares no code with `catalog`, and predicts no index. A write gives a row an index that is only known to be above
+//! It shares no code with `consul/core`, and predicts no index. A write gives a row an index that is only known to be above
 //! the earlier ones; the first response that shows it fixes it.
 
 mod reads;

@@ -7,7 +7,7 @@ mod node;
 
 use std::collections::BTreeMap;
 
-use uwasa_catalog::local::Item;
+use uwasa_consul_core::local::Item;
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_base::nanos_text;

@@ -4,7 +4,7 @@ mod model;
 
 use std::collections::BTreeMap;
 
-use uwasa_catalog::local::Item;
+use uwasa_consul_core::local::Item;
 use uwasa_core::time::MILLISECOND;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::check::Finding;

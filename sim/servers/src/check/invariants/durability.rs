@@ -1,7 +1,7 @@
 //! What a server promises is on its disk: a committed entry on those of a quorum, and a vote on the voter's. This finds a
 //! missing fsync without waiting for the power cut that would show it.
 
-use uwasa_catalog::raft::{Ballot, Vote};
+use uwasa_consul_core::raft::{Ballot, Vote};
 use uwasa_sim_engine::check::{Finding, Map};
 use uwasa_sim_engine::fact::{DiskDamage, Moment, ServerFact};
 use uwasa_sim_scenario::{Nanos, NodeIndex};

@@ -4,7 +4,7 @@
 
 mod cold;
 
-use uwasa_catalog::raft::Ballot;
+use uwasa_consul_core::raft::Ballot;
 use uwasa_sim_engine::check::{Finding, Map};
 use uwasa_sim_engine::fact::{DiskDamage, Moment, ServerFact};
 use uwasa_sim_scenario::NodeIndex;

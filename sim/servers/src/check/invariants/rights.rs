@@ -5,7 +5,7 @@ mod lag;
 #[cfg(test)]
 mod tests;
 
-use uwasa_catalog::agent::DownPolicy;
+use uwasa_consul_core::agent::DownPolicy;
 use uwasa_sim_base::seconds;
 use uwasa_sim_engine::check::{Finding, Map};
 use uwasa_sim_engine::fact::acl::{AclEvent, Judge, Login, Use, Verdict};

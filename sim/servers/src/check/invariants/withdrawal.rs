@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_catalog::local::Item;
+use uwasa_consul_core::local::Item;
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::fact::{Health, LocalStep, Moment, ServerFact, check_id};

@@ -15,10 +15,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use uuid::Uuid;
-use uwasa_catalog::agent::{ClusterError, Response};
-use uwasa_catalog::api;
-use uwasa_catalog::http::{self, Parsed};
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_consul_core::agent::{ClusterError, Response};
+use uwasa_consul_core::api;
+use uwasa_consul_core::http::{self, Parsed};
+use uwasa_consul_core::rpc::RpcRequest;
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_sim_engine::fact::api::{ApiCall, Blocking, End, HttpRequest, Mode, Read, Request};
 use uwasa_sim_engine::fact::{CallResult, ServerFact};

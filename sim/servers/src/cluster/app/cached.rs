@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use uwasa_catalog::agent::{CachePolicy, Response};
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_consul_core::agent::{CachePolicy, Response};
+use uwasa_consul_core::rpc::RpcRequest;
 use uwasa_sim_engine::fact::CacheUse;
 use uwasa_sim_scenario::{Nanos, Servers};
 

@@ -4,9 +4,9 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _};
-use uwasa_catalog::api::RequestContext;
-use uwasa_catalog::dns::Settings;
-use uwasa_catalog::rpc::{DnsQuestion, RpcRequest, Staleness};
+use uwasa_consul_core::api::RequestContext;
+use uwasa_consul_core::dns::Settings;
+use uwasa_consul_core::rpc::{DnsQuestion, RpcRequest, Staleness};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_scenario::{Nanos, Servers};
 

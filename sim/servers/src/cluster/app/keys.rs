@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_consul_core::rpc::RpcRequest;
 use uwasa_sim_engine::fact::operation::{Act, End, Operation};
 use uwasa_sim_engine::fact::{Answered, Call, CallKind, CallResult, KvOperation, ServerFact};
 use uwasa_sim_scenario::{Nanos, ReadMode, Verb};

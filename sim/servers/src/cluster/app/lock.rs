@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::json;
 use uuid::Uuid;
-use uwasa_catalog::lock::{
+use uwasa_consul_core::lock::{
     Error, Event, Lane, Lock, Loss, MONITOR_RETRIES, Output, RETRY_INTERVAL, Reply, Request,
     Session, Settings,
 };

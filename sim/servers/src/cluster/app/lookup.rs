@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::Deserialize;
-use uwasa_catalog::agent::{ClusterError, Response};
-use uwasa_catalog::http::target::encode;
+use uwasa_consul_core::agent::{ClusterError, Response};
+use uwasa_consul_core::http::target::encode;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_engine::fact::{CallResult, Health, Lookup, ServerFact, Version, ViewFact, Watch};
 use uwasa_sim_scenario::{LookupKind, Lookups, Nanos, NodeIndex, ReadMode, Watched};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde_json::{Value, json};
-use uwasa_catalog::http::target::encode;
+use uwasa_consul_core::http::target::encode;
 use uwasa_sim_engine::fact::{CallResult, KeyAccess, KvOperation, RemoteCall, WriteId};
 use uwasa_sim_scenario::{Nanos, ReadMode, RemoteClients, RemoteVerb};
 

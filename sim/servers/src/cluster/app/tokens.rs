@@ -9,9 +9,9 @@ mod probe;
 use std::sync::Arc;
 
 use serde_json::Value;
-use uwasa_catalog::agent::{ClusterError, Response};
-use uwasa_catalog::http;
-use uwasa_catalog::rpc::{Credential, ResolveCall, RpcRequest};
+use uwasa_consul_core::agent::{ClusterError, Response};
+use uwasa_consul_core::http;
+use uwasa_consul_core::rpc::{Credential, ResolveCall, RpcRequest};
 use uwasa_sim_engine::fact::acl::{ANONYMOUS, AclEvent, Judge, Kind, Use, Verdict};
 use uwasa_sim_engine::fact::{ServerFact, TokenUse};
 use uwasa_sim_scenario::{Nanos, TokenClients};

@@ -1,12 +1,12 @@
-//! A client asks for its certificate when [`Renewal`](uwasa_catalog::auto_encrypt::Renewal) says so, and follows the CA.
+//! A client asks for its certificate when [`Renewal`](uwasa_consul_core::auto_encrypt::Renewal) says so, and follows the CA.
 
 use std::net::SocketAddr;
 
-use uwasa_catalog::agent::{ClusterError, Input, LinkId, Response};
-use uwasa_catalog::api::{self, Body, Operation, Read};
-use uwasa_catalog::auto_encrypt::{Clocks, Names, client_uri};
-use uwasa_catalog::http::TokenKind;
-use uwasa_catalog::rpc::RpcRequest;
+use uwasa_consul_core::agent::{ClusterError, Input, LinkId, Response};
+use uwasa_consul_core::api::{self, Body, Operation, Read};
+use uwasa_consul_core::auto_encrypt::{Clocks, Names, client_uri};
+use uwasa_consul_core::http::TokenKind;
+use uwasa_consul_core::rpc::RpcRequest;
 use uwasa_sim_engine::fact::guard::CertificateFact;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 

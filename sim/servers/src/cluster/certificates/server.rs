@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use uuid::Uuid;
-use uwasa_catalog::acl::{ANONYMOUS_SECRET, Secret};
-use uwasa_catalog::agent::{ClusterError, Input, LinkId, Response};
-use uwasa_catalog::auto_encrypt::{Keeper, authorize};
-use uwasa_catalog::entry::Ca;
-use uwasa_catalog::rpc::{ResolveCall, RpcRequest};
+use uwasa_consul_core::acl::{ANONYMOUS_SECRET, Secret};
+use uwasa_consul_core::agent::{ClusterError, Input, LinkId, Response};
+use uwasa_consul_core::auto_encrypt::{Keeper, authorize};
+use uwasa_consul_core::entry::Ca;
+use uwasa_consul_core::rpc::{ResolveCall, RpcRequest};
 use uwasa_sim_engine::fact::guard::CertificateFact;
 use uwasa_sim_scenario::NodeIndex;
 

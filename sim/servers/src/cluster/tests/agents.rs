@@ -1,8 +1,8 @@
 //! What agents decide around Raft: forwarding, blocking queries, anti-entropy, `serfHealth` and leaving.
 
 use serde_json::Value;
-use uwasa_catalog::agent::{Input, MemberStatus};
-use uwasa_catalog::server::SessionEnd;
+use uwasa_consul_core::agent::{Input, MemberStatus};
+use uwasa_consul_core::server::SessionEnd;
 use uwasa_core::time::SECOND;
 
 use super::runs;

@@ -1,7 +1,7 @@
 //! Which servers a client uses when gossip shows it more than one cluster, or servers without data.
 
-use uwasa_catalog::agent::{Input, MemberStatus};
-use uwasa_catalog::storage::Files as _;
+use uwasa_consul_core::agent::{Input, MemberStatus};
+use uwasa_consul_core::storage::Files as _;
 use uwasa_core::time::SECOND;
 
 use super::super::admin::{Image, image_of};

@@ -1,7 +1,7 @@
 //! Operators' mistakes that must not make two clusters, or leave a voter that never votes.
 
-use uwasa_catalog::agent::{Input, MemberStatus};
-use uwasa_catalog::storage::Files as _;
+use uwasa_consul_core::agent::{Input, MemberStatus};
+use uwasa_consul_core::storage::Files as _;
 use uwasa_core::time::SECOND;
 
 use super::agents::{CLIENT, ask, cluster, get, put};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use uwasa_catalog::agent::{Input, MemberStatus};
-use uwasa_catalog::mutant::Mutant;
-use uwasa_catalog::storage::{Files as _, MOVED, MOVED_NOW, last_entry};
+use uwasa_consul_core::agent::{Input, MemberStatus};
+use uwasa_consul_core::mutant::Mutant;
+use uwasa_consul_core::storage::{Files as _, MOVED, MOVED_NOW, last_entry};
 use uwasa_core::time::SECOND;
 
 use super::super::admin::{Image, image_of};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use uwasa_catalog::raft::record::{self, Next};
-use uwasa_catalog::storage::Files as _;
+use uwasa_consul_core::raft::record::{self, Next};
+use uwasa_consul_core::storage::Files as _;
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
 use super::agents::{CLIENT, ask, cluster, get, put, text, watch};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use uwasa_catalog::mutant::Mutant;
-use uwasa_catalog::storage::{Files as _, MOVED, MOVED_NOW, RECOVER};
+use uwasa_consul_core::mutant::Mutant;
+use uwasa_consul_core::storage::{Files as _, MOVED, MOVED_NOW, RECOVER};
 use uwasa_core::time::SECOND;
 
 use super::agents::{CLIENT, ask, cluster, get, put};

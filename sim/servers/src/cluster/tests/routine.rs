@@ -1,6 +1,6 @@
 //! Routine faults: reboots, short partitions, and stalled, full or damaged disks.
 
-use uwasa_catalog::agent::MemberStatus;
+use uwasa_consul_core::agent::MemberStatus;
 use uwasa_core::time::{MILLISECOND, SECOND};
 
 use super::runs;

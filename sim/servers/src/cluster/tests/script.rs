@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use uwasa_catalog::agent::{Member, Output, RequestId, Settings};
-use uwasa_catalog::entry::Peer;
-use uwasa_catalog::http::{self, Response};
-use uwasa_catalog::server::{self, SessionEnd};
+use uwasa_consul_core::agent::{Member, Output, RequestId, Settings};
+use uwasa_consul_core::entry::Peer;
+use uwasa_consul_core::http::{self, Response};
+use uwasa_consul_core::server::{self, SessionEnd};
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_sim_base::{Nanos, NodeIndex};
@@ -26,7 +26,7 @@ pub(super) enum Event {
 }
 
 pub(super) enum Pending {
-    Request(Box<uwasa_catalog::api::Request>),
+    Request(Box<uwasa_consul_core::api::Request>),
     /// The response to a local change, which waits for the catalog.
     Edit(Response),
 }

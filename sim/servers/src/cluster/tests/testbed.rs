@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use uuid::Uuid;
-use uwasa_catalog::agent::{Agent, Input, Member, MemberStatus};
-use uwasa_catalog::http::{self, Parsed, Response};
-use uwasa_catalog::replica::Replica;
-use uwasa_catalog::rpc::{Message, RpcRequest};
-use uwasa_catalog::storage::MemoryFiles;
-use uwasa_catalog::store::Snapshot;
+use uwasa_consul_core::agent::{Agent, Input, Member, MemberStatus};
+use uwasa_consul_core::http::{self, Parsed, Response};
+use uwasa_consul_core::replica::Replica;
+use uwasa_consul_core::rpc::{Message, RpcRequest};
+use uwasa_consul_core::storage::MemoryFiles;
+use uwasa_consul_core::store::Snapshot;
 use uwasa_core::pool::Pool;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{MILLISECOND, SECOND};

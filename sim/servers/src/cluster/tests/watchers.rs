@@ -1,6 +1,6 @@
 //! Blocking queries that an agent repeats after the servers have come back with lower indexes.
 
-use uwasa_catalog::storage::Files as _;
+use uwasa_consul_core::storage::Files as _;
 use uwasa_core::time::SECOND;
 
 use super::super::admin::{Image, image_of};

@@ -1,7 +1,7 @@
 //! Elections: each question for votes with what came of it.
 
+use uwasa_consul_types::{self as types, LogId, Vote};
 use uwasa_core::collections::Order as _;
-use uwasa_server_types::{self as types, LogId, Vote};
 
 use super::{CHANGES_MAX, Server};
 use crate::results::metrics::servers::{Ballot, Election};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_catalog::local::Item;
+use uwasa_consul_core::local::Item;
 use uwasa_core::time::SECOND;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::check::Finding;

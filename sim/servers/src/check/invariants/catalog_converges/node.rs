@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_catalog::local::Item;
+use uwasa_consul_core::local::Item;
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_sim_engine::fact::Health;
 use uwasa_sim_scenario::Nanos;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_catalog::local::{Item, Source};
+use uwasa_consul_core::local::{Item, Source};
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_sim_engine::fact::{Health, check_id, maintenance_id};
 use uwasa_sim_scenario::{Alias, Check, Edit, Nanos, NodeIndex, Servers, Service};

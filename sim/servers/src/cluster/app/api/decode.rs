@@ -5,7 +5,7 @@ use std::str::FromStr;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value as Json;
-use uwasa_catalog::http::Response;
+use uwasa_consul_core::http::Response;
 use uwasa_core::collections::Order as _;
 use uwasa_core::time::MILLISECOND;
 use uwasa_sim_engine::fact::api::{

@@ -1,6 +1,6 @@
 //! Requests at and beyond the documented limits. None may change the state.
 
-use uwasa_catalog::api::RequestContext;
+use uwasa_consul_core::api::RequestContext;
 use uwasa_core::rng::Rng;
 use uwasa_sim_engine::fact::api::HttpRequest;
 

@@ -1,7 +1,7 @@
 //! A client's auth method, and its logins and logouts. Logins have a slot of their own, so they race the changes of the method.
 
 use serde_json::{Value, json};
-use uwasa_catalog::http::Response;
+use uwasa_consul_core::http::Response;
 use uwasa_sim_engine::fact::acl::{AclEvent, Content, Flaw, Grants, Kind, LIFETIME, Login, Object};
 use uwasa_sim_scenario::{Nanos, TokenClients};
 

@@ -1,7 +1,7 @@
 //! The objects that one client creates, changes and deletes with the management token.
 
 use serde_json::Value;
-use uwasa_catalog::http::Response;
+use uwasa_consul_core::http::Response;
 use uwasa_sim_engine::fact::acl::{ANONYMOUS, AclEvent, Content, Grants, Kind, LIFETIME, Object};
 use uwasa_sim_scenario::TokenClients;
 

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use uuid::Uuid;
-use uwasa_catalog::acl::{Authorizer, Denied, Secret};
-use uwasa_catalog::agent::{ClusterError, Response};
-use uwasa_catalog::api::Reply;
-use uwasa_catalog::http::{self, Parsed};
-use uwasa_catalog::local::{Caller, Local};
-use uwasa_catalog::rpc::{RpcRequest, RpcResponse};
+use uwasa_consul_core::acl::{Authorizer, Denied, Secret};
+use uwasa_consul_core::agent::{ClusterError, Response};
+use uwasa_consul_core::api::Reply;
+use uwasa_consul_core::http::{self, Parsed};
+use uwasa_consul_core::local::{Caller, Local};
+use uwasa_consul_core::rpc::{RpcRequest, RpcResponse};
 use uwasa_core::time::Instant;
 use uwasa_sim_engine::fact::CallResult;
 use uwasa_sim_engine::fact::acl::{Decision, Verdict};
