@@ -2,6 +2,9 @@
 //!
 //! One task (`driver`) owns the node; everything else talks to it through `agent::AgentHandle`. Nothing here knows the
 //! gossip protocol, and nothing but the driver touches the node.
+//!
+//! All tasks run on one thread. The driver never blocks: a slow client, script or disk delays only its own task, and all queues are bounded.
+//! Each agent has its own log subscriber, so `agent swarm` can run hundreds of agents in one process.
 
 pub mod agent;
 mod answer;

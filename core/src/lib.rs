@@ -56,6 +56,7 @@ pub mod collections;
 pub mod command;
 pub mod config;
 pub mod coordinate;
+#[doc(hidden)]
 pub mod duration;
 pub mod event;
 mod idmap;
@@ -65,12 +66,15 @@ pub mod internal;
 pub mod io;
 pub mod keyring;
 mod layer;
+#[doc(hidden)]
 pub mod math;
+#[doc(hidden)]
 pub mod msg;
 pub mod node;
 pub mod note;
 #[doc(hidden)]
 pub mod paged;
+#[doc(hidden)]
 pub mod pattern {
     //! Regular expressions with Go's semantics and bounded cost.
 
@@ -78,8 +82,10 @@ pub mod pattern {
 }
 pub mod pool;
 mod queue;
+#[doc(hidden)]
 pub mod recording;
 pub mod retry;
+#[doc(hidden)]
 pub mod rng;
 mod sampler;
 mod serf;
@@ -96,5 +102,7 @@ pub mod timers;
 pub mod trace;
 #[doc(hidden)]
 pub mod unpack;
+#[doc(hidden)]
 pub mod why;
+#[doc(hidden)]
 pub mod wire;

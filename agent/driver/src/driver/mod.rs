@@ -5,6 +5,8 @@
 //! drops the newest. One turn of the loop takes a bounded number of each, and of datagrams no more than a bounded time
 //! takes, so none can starve another or the timers. When a turn leaves datagrams behind, all other tasks come first:
 //! the runtime has one thread, and a socket that always has more would never give it back.
+//!
+//! A half-open connection holds no buffer.
 
 mod disk;
 mod embedded;

@@ -1,5 +1,23 @@
 //! Raft: leader election, log replication and the WAL format. Only this module uses the `raft` crate. It supplies the
 //! crate with time, randomness and storage from outside, and keeps peers' messages from making it panic.
+//!
+//! Messages may be late, duplicated or reordered. This module works around these properties of version 0.7:
+//!
+//! | the crate | here |
+//! |---|---|
+//! | a follower acknowledges entries below its commit index unseen | `conflict.rs` compares them; `server/rejoin.rs` sets a conflicting log aside |
+//! | elects the latest term, also that of a history which a rollback has abandoned | `restart.rs` skips terms after a restart of a whole quorum |
+//! | a learner never forgets its leader | `ticker.rs` does after an election timeout |
+//! | runs the election timer during an fsync | the timer waits |
+//! | each heartbeat response repeats a whole probe | `receive.rs` repeats one entry per heartbeat interval |
+//! | `batch_append` joins entries to an empty append at any index | off; `batch.rs` joins only consecutive appends |
+//! | a follower forgets its leader on any higher term, and may vote at once | no vote for an election timeout after a heartbeat or a restart |
+//! | counts pre-votes of earlier elections | they are dropped |
+//! | takes a snapshot's membership before earlier changes are applied | those changes are dropped |
+//! | panics on a message that contradicts its log, and when it wins an election with unsynced entries | `guard.rs`; no message leaves before its term is synced |
+//! | resends entries after a late rejection | accepted: it costs only traffic |
+//! | never lowers a follower's match index | a follower that has lost entries rejects the next heartbeat, and the leader probes again |
+//! | applies only what the local disk has synced | a slow leader hands over (`replica/slow_disk.rs`) |
 
 #![allow(
     clippy::field_reassign_with_default,

@@ -4,6 +4,9 @@
 //! plan when one of them rejects it. So no server bootstraps two clusters, and only one cluster forms as long as fewer
 //! than twice `bootstrap_expect` servers take part. A server that finds a running cluster waits for its leader to add
 //! it.
+//!
+//! A plan consists of a random cluster ID and the first voters. Every Raft frame carries that ID, so two clusters do not mix even if their
+//! gossip pools do.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -2,6 +2,8 @@
 //!
 //! Hosts on one side have usable links to each other. A fault that does less than cut cleanly, or that impairs a host, exempts the
 //! hosts that it touches; of the two ends of a bad link, that is the smaller one.
+//!
+//! Sides are computed from classes of hosts that all faults treat alike, so the cost is linear in the number of hosts.
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::node::Node;

@@ -3,6 +3,13 @@
 //! - **Decides** only which part is called, and in which order if an event concerns several. All public methods are here.
 //! - **Owns** the state of all other parts, and lends it to them for one call.
 //! - **May call** every other part.
+//!
+//! Each of the five parts between `Agent` and `Shared` is a short-lived struct that borrows its own state and that of the parts below it,
+//! so the compiler refuses a call on the state of a higher part. The parts are layered but not isolated: any part may change the fields of
+//! `Shared` and the tables that `Requests` exposes.
+//!
+//! Calls between parts are synchronous, because the order of outputs matters. When a part makes a request of its own, `Requests` queues the
+//! result with its `Purpose`, and `Agent::settle` delivers it.
 
 mod calls;
 mod events;

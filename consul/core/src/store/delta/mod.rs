@@ -1,6 +1,10 @@
 //! Deltas: what brings a subscriber's partial store from one index to another. A snapshot is the delta from an empty store.
 //!
 //! These types travel on the server port. They are tuples, because a small delta would otherwise be mostly field names.
+//!
+//! A server keeps nothing for each subscriber: it computes the delta from the subscriber's index and a journal. If the journal is too
+//! short, or the index comes from another server, the server adds a checksum of the topic. The subscriber asks for a snapshot only if its own
+//! checksum differs, so an election or a restart causes no snapshot.
 
 mod apply;
 mod collect;

@@ -3,6 +3,9 @@
 //!
 //! Gossip only says who is there. Who is reachable is judged by heartbeats on the links: WAN gossip takes most of a minute
 //! to notice a cut, and as long to notice its end.
+//!
+//! A request crosses the WAN once, both ends check its datacenter, and only idempotent requests are retried. A prepared query that fails
+//! over travels with its definition. Events and keyring operations need the gossip pools, so the driver runs them (`consul/src/agent/relay.rs`).
 
 mod flood;
 

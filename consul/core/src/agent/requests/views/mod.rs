@@ -3,6 +3,10 @@
 //! A view has at most one *fetch* in flight. A reader without a [`CachePolicy`] is answered only after a fetch that was sent after
 //! it arrived, in its own consistency mode, and only when a server has just authorized its token. So it gets the guarantees of a
 //! forwarded read. A reader with a policy makes the agent *follow* the view, and is then answered at once.
+//!
+//! A view is a partial state store, on which the ordinary reads run. It follows the servers by a blocking query whose result is a delta
+//! (`store/delta/`). So forwarding, read barriers and ACLs need no second path, and a slow subscriber needs no queue. Other cached reads get
+//! an *extract*, which is sent whole (`agent/io/extract.rs`).
 
 mod answer;
 mod fetch;
