@@ -2,6 +2,9 @@
 //!
 //! The system's own resolver reads `127.1` and `0xfab` as addresses, and calls a server that is down, one that refuses and
 //! one that is silent the same.
+//!
+//! The crate `hickory-resolver` (0.26) cannot replace this module. After one lookup a process keeps 1 MiB more in memory, which is over a
+//! tenth of an idle `serf`. A lookup waits 15 s for a server that ignores questions about IPv6, and a closed port reads as a timeout.
 
 use std::future::poll_fn;
 use std::io;
