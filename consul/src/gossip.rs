@@ -259,6 +259,7 @@ impl PoolSpec {
             udp: bound.udp,
             tcp: bound.tcp,
             snapshot,
+            signs_snapshot: true,
             keyring_file,
         };
         GossipPool::start(start, Settings::default()).map_err(GossipError::Start)

@@ -37,6 +37,7 @@ fn agent(name: &str, snapshot: Option<PathBuf>) -> AgentHandle {
         udp,
         tcp,
         snapshot,
+        signs_snapshot: false,
         keyring_file: None,
     };
     AgentHandle::start(start, Settings::default()).unwrap()

@@ -143,6 +143,7 @@ fn create(
         udp: bound.udp,
         tcp: bound.tcp,
         snapshot,
+        signs_snapshot: false,
         keyring_file: path(&config.keyring_file),
     };
     let settings =

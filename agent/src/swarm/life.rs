@@ -145,6 +145,7 @@ fn launch(plan: &Plan, name: &str, addr: SocketAddr) -> Result<AgentHandle, Stri
         udp: bound.udp,
         tcp: bound.tcp,
         snapshot: None,
+        signs_snapshot: false,
         keyring_file: None,
     };
     AgentHandle::start(start, Settings::default()).map_err(|error| error.to_string())

@@ -286,7 +286,10 @@ impl Builder {
                 .map_err(|it| Error::File { path: path.clone(), error: io::Error::other(it) })?;
         }
         let (snapshot, keyring_file) = (self.snapshot.clone(), self.keyring_file.clone());
-        Ok((Start { config, identity, udp, tcp, snapshot, keyring_file }, boot))
+        Ok((
+            Start { config, identity, udp, tcp, snapshot, signs_snapshot: false, keyring_file },
+            boot,
+        ))
     }
 }
 

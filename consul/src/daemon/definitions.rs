@@ -11,7 +11,7 @@ use super::watches::Watches;
 use crate::agent::RunningAgent;
 use crate::config::{Config, Definitions, InvalidDefinition, load};
 use crate::storage::local_state::LocalStateDir;
-use crate::storage::takeover;
+use crate::storage::{takeover, traces};
 use crate::watch;
 use crate::{clock, rng};
 
@@ -61,6 +61,13 @@ pub(super) fn restore(config: &Config) -> Result<(Local, Option<LocalStateDir>),
         dir.set_orphans_aside(&orphans).map(|()| dir)
     };
     let dir = (!config.data_dir.is_empty()).then(&mut from_disk).transpose()?;
+    if dir.is_some()
+        && !config.server
+        && let Err(error) = traces::begin_signing(Path::new(&config.data_dir), &config.node)
+    {
+        // An agent must be able to restart on a full disk.
+        tracing::warn!(target: "agent", "{error}");
+    }
     local.begin();
     Ok((local, dir))
 }

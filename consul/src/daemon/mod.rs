@@ -39,7 +39,7 @@ use crate::config::{Config, LoadError, Loaded, load};
 use crate::driver::Driver;
 use crate::gossip::{self, NodeIdentity};
 use crate::logging::{self, LogQueue, Output};
-use crate::storage::{DataDirLock, Directory, takeover, traces};
+use crate::storage::{DataDirLock, Directory, takeover};
 use crate::tls::{self, Tls};
 use crate::watch::definition::{self, WatchDefinition};
 use crate::{backup, clock, connections, console, dns, exec, http, rng, rpc};
@@ -279,13 +279,6 @@ async fn shut_down(
         pool.shut_down().await;
     }
     agent.flush().await;
-    let Config { data_dir, node, server, .. } = &agent.config;
-    if !server
-        && !data_dir.is_empty()
-        && let Err(error) = traces::note_stop(Path::new(data_dir), node)
-    {
-        tracing::debug!(target: "agent", "noting the stop: {error}");
-    }
     Ok(if graceful { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 

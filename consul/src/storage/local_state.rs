@@ -12,6 +12,9 @@ use uwasa_platform::fs::{rename, sync, sync_path};
 use uwasa_platform_runtime::files::restrict;
 
 pub(super) const NAME: &str = "local";
+/// An empty file which says that Uwasa has signed its last start in the gossip snapshot. Releases before 0.2.0 do not sign, and
+/// delete the files with this extension at their start.
+pub(super) const SIGNED: &str = "signed.tmp";
 /// Extensions of files that are set aside: damaged ones, and checks whose service is gone.
 const BROKEN: &str = "broken";
 const ORPHANED: &str = "orphaned";
@@ -118,6 +121,7 @@ impl LocalStateDir {
         for path in entries.map_err(failed("read", &self.dir))?.iter().map(fs::DirEntry::path) {
             match path.extension().and_then(|extension| extension.to_str()) {
                 Some("json") => records.extend(self.read(path)?),
+                _ if path.ends_with(SIGNED) => {}
                 // Left by a crash, and never acknowledged. The next start tries again.
                 Some("tmp") => drop(fs::remove_file(&path)),
                 Some(BROKEN) => tracing::warn!(

@@ -79,7 +79,7 @@ pub(crate) fn is_due(data_dir: &Path, is_server: bool) -> Result<bool, TakeoverE
     let has = |name: &&str| data_dir.join(name).exists();
     let prints = Fingerprints::read(data_dir, has_copies(data_dir))?;
     // Consul's server always writes its Raft log.
-    let has_client_run = || !has(&SERVER) && traces::has_started_since_stop(data_dir);
+    let has_client_run = || !has(&SERVER) && traces::has_consul_started(data_dir);
     match prints.changed().or_else(|| has_client_run().then_some(fingerprints::GOSSIP_SNAPSHOT)) {
         Some(file) if is_server && has(&SERVER) => {
             Err(TakeoverError::Outdated { dir: data_dir.into(), file: file.to_owned() })

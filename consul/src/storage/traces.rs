@@ -9,15 +9,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use uwasa_agent::file::write_atomically;
-use uwasa_core::snapshot::Restored;
+use uwasa_core::snapshot::{Restored, signature};
 
 use super::fingerprints::GOSSIP_SNAPSHOT;
-use super::local_state;
+use super::local_state::{self, Error, failed};
 use super::takeover::{COPIED_GOSSIP, SERVER, has_copies};
 
-/// Holds the length of the gossip snapshot at Uwasa's last stop, and the node name. Every release of Uwasa deletes the files with
-/// this extension in `local/` at its start, so only a run of Consul leaves the file in place.
-const STOP_FILE: &str = "stopped.tmp";
 /// File times that are closer than this show no order.
 const TIME_MARGIN: Duration = Duration::from_secs(1);
 
@@ -46,15 +43,20 @@ fn has_diverged(data_dir: &Path) -> bool {
     both.is_some_and(|(original, copy)| diverges(&original, &copy))
 }
 
+/// A snapshot without its torn last line, which Uwasa cuts off at its start.
+fn whole_lines(snapshot: &[u8]) -> &[u8] {
+    &snapshot[..snapshot.iter().rposition(|it| *it == b'\n').map_or(0, |it| it + 1)]
+}
+
 /// Both programs append to a snapshot at each start. So the copy begins with the original, until one of the two is compacted.
 fn diverges(original: &[u8], copy: &[u8]) -> bool {
-    // Uwasa has cut off a torn last line.
-    let whole = original.iter().rposition(|it| *it == b'\n').map_or(0, |it| it + 1);
-    if copy.starts_with(&original[..whole]) {
+    if copy.starts_with(whole_lines(original)) {
         return false;
     }
-    // A compacted file has its members, and then all three clocks. Lamport time is all that is left of its past.
-    let mut lines = copy.split(|it| *it == b'\n').skip_while(|it| it.starts_with(b"alive: "));
+    // A compacted file has its members and a signature, and then all three clocks. Lamport time is all that is left of its past.
+    let mut lines = copy
+        .split(|it| *it == b'\n')
+        .skip_while(|it| it.starts_with(b"alive: ") || it.starts_with(b"#"));
     let is_compacted = ["clock: ", "event-clock: ", "query-clock: "]
         .iter()
         .all(|start| lines.next().is_some_and(|it| it.starts_with(start.as_bytes())));
@@ -62,28 +64,32 @@ fn diverges(original: &[u8], copy: &[u8]) -> bool {
     !is_compacted || clock(original) > clock(copy)
 }
 
-fn stop_file(data_dir: &Path) -> PathBuf {
-    data_dir.join(local_state::NAME).join(STOP_FILE)
+fn signed_file(data_dir: &Path) -> PathBuf {
+    data_dir.join(local_state::NAME).join(local_state::SIGNED)
 }
 
-/// Notes where the gossip snapshot ends, once gossip has stopped. In a directory that began as Uwasa's, Consul would append to the
-/// same file, and a client of Consul may write no other.
-pub(crate) fn note_stop(data_dir: &Path, node: &str) -> io::Result<()> {
-    if has_copies(data_dir) {
+/// Before a client's gossip starts: accepts the starts in its snapshot so far, and notes that Uwasa signs all later ones. In a
+/// directory that began as Uwasa's, Consul would append to the same snapshot, and a client of Consul may write no other file.
+pub(crate) fn begin_signing(data_dir: &Path, node: &str) -> Result<(), Error> {
+    let (note, path) = (signed_file(data_dir), data_dir.join(GOSSIP_SNAPSHOT));
+    if has_copies(data_dir) || note.exists() {
         return Ok(());
     }
-    let length = fs::metadata(data_dir.join(GOSSIP_SNAPSHOT))?.len();
-    write_atomically(&stop_file(data_dir), format!("{length} {node}\n").as_bytes(), 0o600)
+    let snapshot = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        bytes => bytes.map_err(failed("read", &path))?,
+    };
+    if signature::has_unsigned_start(&snapshot) {
+        let accepted = [whole_lines(&snapshot), &signature::acceptance(node)].concat();
+        write_atomically(&path, &accepted, 0o644).map_err(failed("write", &path))?;
+    }
+    write_atomically(&note, b"", 0o600).map_err(failed("write", &note))
 }
 
-/// Whether another program has started as this node since [`note_stop`].
-pub(super) fn has_started_since_stop(data_dir: &Path) -> bool {
-    let has_started = || {
-        let note = fs::read_to_string(stop_file(data_dir)).ok()?;
-        let (length, node) = note.strip_suffix('\n')?.split_once(' ')?;
-        let snapshot = fs::read(data_dir.join(GOSSIP_SNAPSHOT)).ok()?;
-        let appended = snapshot.get(length.parse::<usize>().ok()?..)?;
-        Some(appended.starts_with(format!("alive: {node} ").as_bytes()))
-    };
-    has_started() == Some(true)
+/// Whether Consul has started on the gossip snapshot since [`begin_signing`], and after Uwasa's last start.
+pub(super) fn has_consul_started(data_dir: &Path) -> bool {
+    signed_file(data_dir).exists()
+        && !has_copies(data_dir)
+        && fs::read(data_dir.join(GOSSIP_SNAPSHOT))
+            .is_ok_and(|it| signature::has_unsigned_start(&it))
 }

@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use super::past::write_claim;
-use super::{Clocks, Record, Restored, write_alive};
+use super::{Clocks, Record, Restored, signature, write_alive};
 use crate::time::{Instant, duration_nanos};
 
 /// Size in bytes below which Serf never compacts a snapshot.
@@ -80,6 +80,8 @@ pub struct Journal {
     /// The member that writes, and whether the event clock is its own: see [`super::past`].
     pub(super) owner: Option<Box<str>>,
     pub(super) is_claimed: bool,
+    /// The member that writes, if it signs its starts: see [`signature`].
+    signer: Option<Box<str>>,
 }
 
 impl Journal {
@@ -110,6 +112,7 @@ impl Journal {
             sync_due: None,
             owner: None,
             is_claimed: false,
+            signer: None,
         }
     }
 
@@ -117,6 +120,12 @@ impl Journal {
     #[doc(hidden)]
     pub fn sync_events(&mut self) {
         self.sync_from = Some(Instant::ZERO);
+    }
+
+    /// Signs the starts of the member `name` from now on.
+    #[doc(hidden)]
+    pub fn sign_as(&mut self, name: &str) {
+        self.signer = Some(name.into());
     }
 
     /// Takes the next record. A record that does not fit a line is ignored.
@@ -227,6 +236,11 @@ impl Journal {
     /// A full buffer goes out as it is, even if that cuts a line: a reader has to cope with torn lines anyway.
     fn buffer_line(&mut self, record: &Record, claims: bool, actions: &mut Vec<DiskAction>) {
         let before = self.buffer.len();
+        if let Record::Alive { name, .. } = record
+            && self.signer.as_ref() == Some(name)
+        {
+            signature::write(name, &mut self.buffer);
+        }
         record.write(&mut self.buffer);
         self.owner.iter().filter(|_| claims).for_each(|it| write_claim(it, &mut self.buffer));
         self.bytes += (self.buffer.len() - before) as u64;
@@ -258,6 +272,7 @@ impl Journal {
         for (name, addr) in &self.members {
             write_alive(name, addr, &mut content);
         }
+        self.signer.iter().for_each(|it| signature::write(it, &mut content));
         let Clocks { member, event, query } = self.clocks;
         for clock in [Record::Clock(member), Record::EventClock(event), Record::QueryClock(query)] {
             clock.write(&mut content);

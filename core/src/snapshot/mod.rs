@@ -7,6 +7,8 @@ mod journal;
 pub(crate) mod past;
 mod recorder;
 mod replay;
+#[doc(hidden)]
+pub mod signature;
 #[cfg(test)]
 mod tests;
 

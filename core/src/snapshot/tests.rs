@@ -327,3 +327,49 @@ fn the_recorder_writes_each_clock_value_once() {
     fresh.clock_tick(0, |_| panic!("no time was used"));
     fresh.clock_tick(1, |_| panic!("no time was used"));
 }
+
+/// A process of the member `own` starts on the file, meets another member, and is killed.
+fn run_until_killed(disk: &mut Disk, signs: bool, compacts: bool) {
+    let mut actions = Vec::new();
+    let mut journal = Journal::open(&Restored::read(&disk.file, false), options(), &mut actions);
+    if signs {
+        journal.sign_as("own");
+    }
+    for record in [alive("own"), alive("peer"), gone("peer"), alive("peer")] {
+        journal.append(&record, Instant::ZERO, &mut actions);
+    }
+    if compacts {
+        journal.write_failed();
+    }
+    journal.flush_now(Instant::ZERO, &mut actions);
+    disk.carry_out(&mut actions);
+}
+
+#[test]
+fn an_unsigned_start_shows_after_a_kill_and_after_a_compaction_by_either_program() {
+    for (ours, theirs) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut disk = Disk::default();
+        for _ in 0..2 {
+            run_until_killed(&mut disk, true, ours);
+            assert!(!signature::has_unsigned_start(&disk.file));
+        }
+        run_until_killed(&mut disk, false, theirs);
+        assert!(signature::has_unsigned_start(&disk.file));
+        disk.file.extend(signature::acceptance("own"));
+        assert!(!signature::has_unsigned_start(&disk.file));
+        run_until_killed(&mut disk, false, theirs);
+        assert!(signature::has_unsigned_start(&disk.file));
+    }
+}
+
+#[test]
+fn a_signed_file_that_is_cut_anywhere_shows_no_unsigned_start() {
+    let mut disk = Disk::default();
+    (0..2).for_each(|_| run_until_killed(&mut disk, true, false));
+    for end in 0..disk.file.len() {
+        let mut cut = Disk { file: disk.file[..end].to_vec(), synced: 0 };
+        assert!(!signature::has_unsigned_start(&cut.file), "{end}");
+        run_until_killed(&mut cut, true, false);
+        assert!(!signature::has_unsigned_start(&cut.file), "{end}");
+    }
+}

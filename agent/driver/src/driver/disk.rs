@@ -60,7 +60,12 @@ impl Disk {
     /// # Errors
     ///
     /// It cannot be opened for reading and writing.
-    pub(super) fn open(path: &Path, name: &str, config: &Config) -> io::Result<(Self, Restored)> {
+    pub(super) fn open(
+        path: &Path,
+        name: &str,
+        config: &Config,
+        signs: bool,
+    ) -> io::Result<(Self, Restored)> {
         let file = open(path)?;
         let mut bytes = Vec::new();
         let whole = (&file).take(BYTES_MAX).read_to_end(&mut bytes);
@@ -74,6 +79,9 @@ impl Disk {
         let mut journal = Journal::open(&restored, options, &mut actions);
         if config.rules().catch_up_events {
             journal.sync_events();
+        }
+        if signs {
+            journal.sign_as(name);
         }
         if let Err(error) = whole {
             tracing::error!(target: "serf", "Failed to read snapshot: {error}");

@@ -95,6 +95,8 @@ pub struct Start {
     pub tcp: std::net::TcpListener,
     /// The snapshot file to go on from and to keep.
     pub snapshot: Option<PathBuf>,
+    /// Whether this start is signed in that file, so that a later start of HashiCorp's program can be told from it.
+    pub signs_snapshot: bool,
     /// The file that keeps the keyring.
     pub keyring_file: Option<PathBuf>,
 }
@@ -122,7 +124,10 @@ pub fn start_with(start: Start, listener: Option<Box<dyn Listener>>) -> io::Resu
     let (config, me) = (start.config, start.identity);
     let handle = Handle::new(&me, Arc::clone(&config), sender, watch);
     let (resolves_conflicts, streams_max) = (config.name_conflict_resolution, config.streams_max);
-    let disk = start.snapshot.map(|path| Disk::open(&path, &me.name, &config)).transpose()?;
+    let disk = start
+        .snapshot
+        .map(|path| Disk::open(&path, &me.name, &config, start.signs_snapshot))
+        .transpose()?;
     let mut node = match &disk {
         None => Node::new(config, me, seed, &mut cx),
         Some((_, restored)) => Node::restore(config, &me, seed, restored, &mut cx),

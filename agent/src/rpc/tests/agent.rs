@@ -25,6 +25,7 @@ fn agent(tcp: TcpListener, udp: UdpSocket) -> AgentHandle {
         udp,
         tcp,
         snapshot: None,
+        signs_snapshot: false,
         keyring_file: None,
     };
     AgentHandle::start(start, Settings::default()).unwrap()

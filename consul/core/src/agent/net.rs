@@ -33,6 +33,8 @@ type End = (u8, LinkId);
 pub(super) struct Net {
     /// The data directories of the agents that have one.
     pub(super) disks: BTreeMap<u8, MemoryFiles>,
+    /// The servers that find `raft/raft.db` at their next start.
+    pub(super) consul_logs: BTreeSet<u8>,
     pub(super) now: Instant,
     agents: BTreeMap<u8, Agent>,
     memory: u64,
@@ -76,6 +78,7 @@ impl Net {
         let mut net = Self {
             memory,
             disks: BTreeMap::new(),
+            consul_logs: BTreeSet::new(),
             now: Instant::ZERO,
             agents: BTreeMap::new(),
             links: BTreeMap::new(),
@@ -97,6 +100,7 @@ impl Net {
         settings.server =
             (n != CLIENT).then(|| server::Settings::new(peer, 1, Duration::from_secs(1)));
         settings.memory = self.memory;
+        settings.awaits_restore = self.consul_logs.contains(&n);
         let acl = &mut settings.acl;
         (acl.is_enabled, acl.default_policy) = (true, DefaultPolicy::Deny);
         (acl.primary, acl.initial_management) = ("dc1".into(), ROOT.into());

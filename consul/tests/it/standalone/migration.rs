@@ -311,40 +311,54 @@ fn without_fingerprints_the_gossip_snapshot_shows_a_second_move_and_file_times_d
     }
 }
 
-#[test]
-fn a_client_that_began_as_uwasa_notices_a_run_of_consul_but_not_its_own_restarts() {
-    let mut agent = Agent::new(&json!({}), false);
+/// Starts a client, and returns whether it has the service `old`.
+fn has_old(agent: &mut Agent) -> bool {
+    agent.start();
+    wait_for("the agent answers", || agent.try_get("/v1/agent/services"))["old"].is_object()
+}
+
+/// Kills a client, and appends to its gossip snapshot what Consul or 0.1.7 writes at its start.
+fn start_unsigned(agent: &mut Agent) {
     let snapshot = agent.dir.path().join("data/serf/local.snapshot");
-    let has_old = |agent: &mut Agent| {
-        agent.start();
-        wait_for("the agent answers", || agent.try_get("/v1/agent/services"))["old"].is_object()
-    };
+    let start = wait_for("the agent records its start", || {
+        let lines = fs::read_to_string(&snapshot).ok()?;
+        lines.split_inclusive('\n').find(|it| it.starts_with("alive: ")).map(str::to_owned)
+    });
+    agent.stop(Signal::SIGKILL);
+    fs::write(&snapshot, fs::read_to_string(&snapshot).unwrap() + &start).unwrap();
+}
+
+#[test]
+fn a_killed_client_that_began_as_uwasa_notices_a_run_of_consul_but_none_of_uwasa() {
+    let mut agent = Agent::new(&json!({}), false);
     assert!(!has_old(&mut agent));
     put(&agent, "/v1/agent/service/register", &json!({"Name": "old"}));
     for signal in [Signal::SIGTERM, Signal::SIGKILL] {
         agent.stop(signal);
         assert!(has_old(&mut agent));
     }
-    agent.stop(Signal::SIGTERM);
-    // Consul begins with the same line as Uwasa.
-    let lines = fs::read_to_string(&snapshot).unwrap();
-    fs::write(&snapshot, format!("{lines}{}\n", lines.lines().next().unwrap())).unwrap();
+    // 0.1.7 deletes this file, and so does an operator after an accidental run of Consul.
+    start_unsigned(&mut agent);
+    fs::remove_file(agent.dir.path().join("data/local/signed.tmp")).unwrap();
+    assert!(has_old(&mut agent));
+    start_unsigned(&mut agent);
     assert!(!has_old(&mut agent));
 }
 
 #[test]
-fn the_note_of_a_stop_of_0_2_0_opens() {
+fn a_signed_snapshot_of_0_2_0_shows_the_start_of_consul_that_follows() {
     let mut agent = Agent::new(&json!({}), false);
     let data = agent.dir.path().join("data");
     ["local", "serf"].iter().for_each(|it| fs::create_dir_all(data.join(it)).unwrap());
-    let sample = include_str!("../../data/from-consul/stopped.tmp");
-    fs::write(data.join("local/stopped.tmp"), sample).unwrap();
-    fs::write(data.join("serf/local.snapshot"), "alive: golden 127.0.0.1:8301\n".repeat(2))
-        .unwrap();
-    agent.start();
-    wait_for("the older files are set aside", || {
-        data.join("earlier-move-1").exists().then_some(())
-    });
+    fs::write(data.join("local/signed.tmp"), "").unwrap();
+    let sample = include_str!("../../data/from-consul/signed.snapshot");
+    let by_uwasa = &sample[..sample.rfind("alive: golden").unwrap()];
+    for (snapshot, has_consul_run) in [(by_uwasa, false), (sample, true)] {
+        fs::write(data.join("serf/local.snapshot"), snapshot).unwrap();
+        assert!(!has_old(&mut agent));
+        agent.stop(Signal::SIGKILL);
+        assert_eq!(data.join("earlier-move-1").exists(), has_consul_run);
+    }
 }
 
 #[test]

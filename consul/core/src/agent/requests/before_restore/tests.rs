@@ -1,4 +1,4 @@
-//! When servers without Consul's Raft log wait for its data, and what ends the wait.
+//! When servers on new hosts wait for the data of Consul, and what ends the wait.
 #![allow(clippy::unwrap_used, reason = "a test may stop at what must not happen")]
 
 use std::collections::BTreeMap;
@@ -168,4 +168,45 @@ fn a_server_learns_the_names_from_its_own_cluster_and_passes_them_on() {
         });
         assert_eq!((greets, server.hello().awaits_restore()), (is_told, is_told));
     }
+}
+
+/// Neither gossip nor a client tells of Consul here, so only the file `raft/raft.db` sets the move apart from a first start.
+#[test]
+fn a_prepared_host_gets_no_data_that_would_end_its_wait() {
+    for is_prepared in [false, true] {
+        let mut net = Net::new();
+        net.isolate(CLIENT);
+        net.consul_logs.extend(is_prepared.then_some(PRIMARY));
+        net.disks.insert(PRIMARY, MemoryFiles::new());
+        restart(&mut net, PRIMARY);
+        start_client(&mut net, "");
+        net.ok(CLIENT, ROOT, "agent/service/register", &json!({"Name": "exporter"}));
+        net.pass(120);
+        let store = &net.agent(PRIMARY).view().store;
+        assert_eq!(store.services().get("n1", "exporter").is_none(), is_prepared);
+        for at in [PRIMARY, CLIENT] {
+            for (path, body) in [
+                ("session/create", json!({"Node": "n0", "Checks": []})),
+                ("catalog/register", json!({"Node": "outside", "Address": "192.0.2.7"})),
+                ("query", json!({"Service": {"Service": "web"}})),
+                ("kv/k", json!(1)),
+            ] {
+                let (status, answer) = net.put(at, ROOT, path, &body);
+                let names_remedy = answer.to_string().contains("consul snapshot restore");
+                assert_eq!((status != 200, names_remedy), (is_prepared, is_prepared), "{answer}");
+            }
+        }
+    }
+}
+
+/// This is also what the servers of an earlier move would see, which is why the way back deletes their data.
+#[test]
+fn a_restarted_cluster_keeps_serving_beside_retired_servers_of_consul_and_a_stray_client() {
+    let mut net = new_server();
+    assert!(!waits(&mut net, PRIMARY));
+    net.consul_logs.insert(PRIMARY);
+    restart(&mut net, PRIMARY);
+    meet_consul(&mut net);
+    start_client_of_consul(&mut net);
+    assert!(!waits(&mut net, PRIMARY));
 }
