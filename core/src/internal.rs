@@ -6,10 +6,7 @@ use core::time::Duration;
 use bytes::Bytes;
 
 use crate::config::Config;
-pub use crate::config::rule_table::{
-    Correction, Release, Rule, are_since, as_released, corrected_by,
-};
-pub use crate::config::state_rules::{RULES, added_rules, later_rules};
+pub use crate::config::state_rules::RULES;
 use crate::io::{Cx, Outbox, StreamId};
 use crate::node::Node;
 pub use crate::node::message::{

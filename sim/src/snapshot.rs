@@ -39,6 +39,9 @@ fn run(
     let config: Vec<_> = config.iter().map(PathBuf::from).collect();
     let sets: Vec<_> = sets.iter().map(ToString::to_string).collect();
     let spec = WHOLE.config_files().and(&config)?.load(scenario, &sets)?.spec;
+    if let Some(note) = spec.retired_keys_note() {
+        eprintln!("{note}");
+    }
     let seeds = &spec.root().seeds;
     let jobs = Footprint::of(&spec).jobs(seeds.len(), None).count;
     let runs = run_seeds(&spec, WHOLE.plugin, seeds, jobs, None, &Progress::default())?;

@@ -13,7 +13,7 @@ const QUICK_PLOT_NODES = 200;
 
 export const state = {
   /** @type {Scenario} */
-  scenario: { text: "", title: "", description: "", seed: "", duration: 0, pools: [] },
+  scenario: { text: "", title: "", description: "", note: "", seed: "", duration: 0, pools: [] },
   pool: 0,
   /** What the picture shows. After an action it is the former run, until the new one has reached `time`. */
   tape: new Tape(0),
@@ -167,11 +167,12 @@ export async function open(text, { edits = [], time = 0, isAction = false, isUnd
   if (isUndo) state.undo.pop();
   else if (state.scenario.text && state.scenario.text !== scenario.text) state.undo.push(state.scenario.text);
   if (scenario.pools.length !== state.scenario.pools.length) state.pool = 0;
+  const message = scenario.note === state.scenario.note ? "" : scenario.note;
   state.scenario = scenario;
   startTape();
   run.steps = STEPS.first;
   const isStopped = state.isStopped && !wasStopped;
-  update({ tape: isAction ? state.tape : recording, time: Math.min(time, scenario.duration), result: null, why: "", message: "", isStopped });
+  update({ tape: isAction ? state.tape : recording, time: Math.min(time, scenario.duration), result: null, why: "", message, isStopped });
   const needsPlot = !isAction || isBroken;
   isBroken = false;
   const [fragment] = await Promise.all([toFragment(scenario.text), needsPlot && startPlot()]);

@@ -5,6 +5,7 @@
  * @property {string} text
  * @property {string} title
  * @property {string} description
+ * @property {string} note Which retired keys the text names, or empty.
  * @property {string} seed
  * @property {number} duration
  * @property {Pool[]} pools The datacenters, then the WAN pool if there are several.

@@ -7,7 +7,7 @@ use std::{fmt, io};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use uwasa_app::Error;
-use uwasa_core::config::settings::{Kind, LIFEGUARD, SETTINGS, Setting, Value};
+use uwasa_core::config::settings::{Kind, LIFEGUARD, RETIRED, SETTINGS, Setting, Value};
 use uwasa_core::config::{Options, StateRules};
 use uwasa_core::duration;
 use uwasa_core::keyring::{KEYS_MAX, Key, Keyring};
@@ -52,6 +52,9 @@ pub(crate) fn put(
         }
         (_, Some(setting)) => {
             setting.put(value(setting.kind(), text).map_err(|it| wrong(&it))?, options, rules)
+        }
+        _ if RETIRED.contains(&name) => {
+            tracing::warn!("the setting {name} is retired and ignored: leave it out");
         }
         (_, None) => {
             let names = Vec::from_iter(SETTINGS.iter().map(|it| it.name)).join(", ");

@@ -4,7 +4,6 @@ mod admission;
 mod identity;
 mod mutant;
 pub(crate) mod room;
-pub(crate) mod rule_table;
 mod rules;
 pub mod settings;
 pub(crate) mod state_rules;

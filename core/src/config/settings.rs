@@ -116,6 +116,10 @@ const fn setting(name: &'static str, slot: Slot) -> Setting {
 pub const LIFEGUARD: [&str; 3] =
     ["lifeguard.local_health", "lifeguard.suspicion_shrink", "lifeguard.buddy"];
 
+/// The switches that releases up to 0.1.7 had for the rules of earlier releases. A configuration that names one still loads, with a
+/// warning, so that an upgrade does not keep a member from starting.
+pub const RETIRED: [&str; 2] = ["heal_in_turns", "legacy_rules"];
+
 /// All named settings. Strings, lists, keys and the settings only for simulators are not included.
 pub const SETTINGS: &[Setting] = &{
     let mut all = [OPTIONS[0]; OPTIONS.len() + RULES.len()];
@@ -123,7 +127,7 @@ pub const SETTINGS: &[Setting] = &{
     while index < all.len() {
         all[index] = match index.checked_sub(OPTIONS.len()) {
             None => OPTIONS[index],
-            Some(rule) => setting(RULES[rule].name, Slot::Rule(RULES[rule].switch)),
+            Some(rule) => setting(RULES[rule].0, Slot::Rule(RULES[rule].1)),
         };
         index += 1;
     }

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::{Node, Turn};
-use crate::config::rule_table::Correction;
 use crate::io::{Held, Scratch};
 use crate::msg::swim::{Dead, MessageType, Suspect};
 use crate::note::Note;
@@ -26,7 +25,7 @@ impl Node {
         let (mut room, mut parts_max) = (room, PARTS_MAX - packer.count());
         let mut messages: [SmallVec<[Bytes; 2]>; 3] = Default::default();
         let (mut order, mut sent) = ([0, 1, 2, 3], [0; 4]);
-        if !self.serf.outgoing.is_empty() && Correction::FairQueues.holds(self.config.rules()) {
+        if !self.serf.outgoing.is_empty() && !self.config.rules().is_serf() {
             // Where a round reaches all members, events keep their order only if its packets are alike.
             let is_alike = Outgoing::round(&self.swim, &self.config) > Some(1);
             let events = self.serf.outgoing.len(QueueKind::Event);

@@ -20,9 +20,7 @@ impl Node {
 
     fn has_late_rounds(&self) -> bool {
         let config = &self.config;
-        config.rules().spreads_bursts()
-            && config.gossip_nodes > 0
-            && !config.gossip_interval.is_zero()
+        config.rules().eager_gossip && config.gossip_nodes > 0 && !config.gossip_interval.is_zero()
     }
 
     /// A member has joined, perhaps after a restart. Go's agent would take the late round's queries, and those repeated under loss, for new ones.

@@ -249,11 +249,7 @@ impl Node {
     /// The system refused to send the ping of a probe that has just begun: there is no route, or the interface is down. The
     /// member is suspected only if a relay reports that it cannot reach it either.
     pub fn ping_unsent(&mut self) {
-        if self.config.rules().legacy_rules {
-            self.swim.abandon_probe(&mut self.timers);
-        } else {
-            self.swim.leave_probe_to_relays(self.now, &mut self.timers);
-        }
+        self.swim.leave_probe_to_relays(self.now, &mut self.timers);
     }
 
     /// Runs a call that is no [`Input`], and ends it like one.

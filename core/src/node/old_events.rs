@@ -3,13 +3,10 @@
 //! Serf runs all of them, except during a join without replay. These rules differ in two ways. A member that joins its own
 //! cluster skips nothing. And a new member does not run the history of an established cluster that it has not asked to join.
 
-mod legacy;
-
 use std::collections::BTreeSet;
 
 use super::Node;
 use super::sessions::{Role, Sender};
-use crate::config::rule_table::Correction;
 use crate::pool::Pool;
 use crate::serf::state::OldEvents;
 use crate::trace::MemberStatus;
@@ -46,33 +43,28 @@ impl Node {
         state: &State<'_>,
         pool: &Pool,
     ) -> OldEvents {
+        if !self.config.rules().catch_up_events {
+            return if self.serf_skips_events(join) { OldEvents::Skip } else { OldEvents::Deliver };
+        }
         let serf = &self.serf;
         // A peer that knows a newcomer already may exchange states with it before its own join is answered.
         let concerns_join = join || serf.is_newcomer();
-        let rules = self.config.rules();
         // A host that has left this peer may have been in another cluster since. Only a common member shows that it has not.
         let is_former = |name| {
-            Correction::History.holds(rules)
-                && name == pool.name(self.swim.me())
-                && state.left_members().flatten().any(|it| it == name)
+            name == pool.name(self.swim.me()) && state.left_members().flatten().any(|it| it == name)
         };
         let is_own = |(name, _)| {
             !is_former(name)
                 && (serf.shows_own_cluster(name, &self.swim, pool)
                     || serf.catch_up.is_resumed && self.rejoin.remembers(name))
         };
-        if rules.catch_up_events
-            && (concerns_join || serf.catch_up.is_new)
+        if (concerns_join || serf.catch_up.is_new)
             && serf.may_have_missed_events()
             && state.status_ltimes().flatten().any(is_own)
         {
             OldEvents::CatchUp
-        } else if Correction::History.holds(rules) {
-            self.history(join, sender, state, pool)
-        } else if legacy::skips_events(self, join, state, pool) {
-            OldEvents::Skip
         } else {
-            OldEvents::Deliver
+            self.history(join, sender, state, pool)
         }
     }
 
@@ -96,7 +88,7 @@ impl Node {
         let own = pool.profile(self.swim.own().profile).socket_addr();
         self.serf.catch_up.is_new
             && self.swim.has_peers()
-            && Correction::History.holds(self.config.rules())
+            && self.config.rules().catch_up_events
             && self.joins.asked.get(&op).and_then(|it| it.seed(place)) == Some(own)
     }
 
@@ -137,10 +129,7 @@ impl Node {
             !left.contains(name)
                 && (name == me || record.is_some_and(|it| it.status != MemberStatus::Left))
         };
-        let is_strange = || {
-            Correction::Strangers.holds(self.config.rules())
-                && self.serf.may_offer_history(state, sender.dialed, &self.swim, pool)
-        };
+        let is_strange = || self.serf.may_offer_history(state, sender.dialed, &self.swim, pool);
         if join && is_asked && (self.joins.has_first() || !names.any(is_member) || is_strange()) {
             OldEvents::Skip
         } else if past.history_merges > 0 && is_established() {

@@ -11,7 +11,6 @@ use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::{IndirectPing, MessageType, Ping, Source};
 use crate::note::{Fault, Note};
 use crate::pool::WireAddr;
-use crate::serf::Serf;
 use crate::serf::order::{Rank, rank};
 use crate::stats::DropReason;
 use crate::swim::RelayRequest;
@@ -129,9 +128,6 @@ impl Node {
         }
         let (serf, swim, mut cx) = self.serf(turn);
         serf.remind_leaver(node, swim, &mut cx);
-        if Serf::keeps_contacts(swim) {
-            serf.on_contact(node, swim, &cx);
-        }
     }
 
     fn on_ping(&mut self, from: SocketAddr, ping: &Ping<'_>, turn: &mut Turn<'_>) {
@@ -149,14 +145,10 @@ impl Node {
             seq_no: ping.seq_no,
             coordinate: true,
         }));
-        let keeps_contacts = Serf::keeps_contacts(&self.swim);
-        if (keeps_contacts || self.serf.is_healing())
+        if self.serf.is_healing()
             && let Some(source) = turn.pool.find(ping.source.node)
         {
             let (serf, swim, mut cx) = self.serf(turn);
-            if keeps_contacts {
-                serf.on_contact(source, swim, &cx);
-            }
             serf.on_pinged_by(source, swim, &mut cx);
         }
         // Pings never wait: the ack leaves before the rest of the packet is read, so it does not carry back to the

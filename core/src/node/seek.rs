@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use super::sessions::Role;
 use super::{Node, Turn};
 use crate::command::OpError;
-use crate::config::rule_table::Correction;
 use crate::io::{Cx, OpId};
 use crate::msg::swim::Ping;
 use crate::note::Note;
@@ -86,7 +85,7 @@ impl Node {
             // Serf finds its cluster again by a reconnect, which skips no event.
             let past = &self.serf.catch_up;
             let is_member = !past.is_new && past.before_leave.is_none();
-            let skips_none = is_member && Correction::History.holds(self.config.rules());
+            let skips_none = is_member && self.config.rules().catch_up_events;
             self.join(op, check.trusted, check.replay_events || skips_none, turn);
         }
     }
@@ -102,10 +101,7 @@ impl Node {
     /// The name and sequence number in the ping that precedes a rejoin. The stream alone tells what its ack belongs to.
     pub(super) fn asked_for<'a>(&'a self, role: Role, pool: &'a Pool) -> (&'a str, u32) {
         if let Role::Seek { node } = role {
-            return (
-                pool.name(node),
-                if self.config.rules().legacy_rules { 0 } else { standing::SEQ_NO },
-            );
+            return (pool.name(node), standing::SEQ_NO);
         }
         let name = if let Role::Recall { to } = role { self.rejoin.name_at(to) } else { None };
         (name.unwrap_or_default(), standing::SEQ_NO)
@@ -117,7 +113,6 @@ impl Node {
         let Some(addr) = serf.absent_at(node, swim, &cx) else { return };
         let standing = Standing::decode_ack(ack);
         let is_stranger = match swim.record(node) {
-            _ if cx.config.rules().legacy_rules => false,
             None => !standing.is_some_and(|it| it.knows_caller),
             // Only the snapshot has told of it, so Serf would not dial it.
             Some(record) if cx.pool.profile(record.profile).vsn == Vsn::default() => {
@@ -134,8 +129,7 @@ impl Node {
 
     /// The second look at a member of the snapshot. A node that has found its cluster asks by name first.
     pub(super) fn dial_remembered(&mut self, to: SocketAddr, turn: &mut Turn<'_>) {
-        let rules = self.config.rules();
-        if self.swim.has_peers() && rules.heal_partitions && !rules.legacy_rules {
+        if self.swim.has_peers() && self.config.rules().heal_partitions {
             self.dial(Role::Recall { to }, to, self.now + self.config.tcp_timeout, turn);
         } else {
             self.dial_rejoin(to, turn);

@@ -4,7 +4,6 @@ use smallvec::SmallVec;
 
 use super::sessions::Sender;
 use super::{Node, Turn};
-use crate::config::rule_table::Correction;
 use crate::layer::Action;
 use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::{PushPullHeader, PushPullNode};
@@ -226,7 +225,7 @@ impl Node {
             return;
         };
         let old = self.old_events(join, sender, &state, turn.pool);
-        if Correction::AddedEvents.holds(self.config.rules()) && self.serf_skips_events(join) {
+        if self.config.rules().ordered_events && self.serf_skips_events(join) {
             let floor = &mut self.serf.catch_up.added_below;
             *floor = state.clocks.event.max(*floor);
         }
@@ -234,7 +233,7 @@ impl Node {
         // An agent that knows only itself introduces nobody else.
         if join
             && matches!(old, OldEvents::Skip)
-            && Correction::Strangers.holds(self.config.rules())
+            && self.config.rules().catch_up_events
             && state.status_ltimes().nth(1).is_some()
             && self.serf.may_offer_history(&state, sender.dialed, &self.swim, turn.pool)
         {
@@ -244,7 +243,7 @@ impl Node {
         self.carry_out(turn);
         if join {
             self.serf.note_join(self.now);
-            if !self.joins.asked.is_empty() && Correction::Strangers.holds(self.config.rules()) {
+            if !self.joins.asked.is_empty() && self.config.rules().catch_up_events {
                 self.serf.introduce_seed(&state, sender.dialed, &self.swim, turn.pool);
                 // Otherwise the join has set no floor, and its next seed may still offer the history of these members.
                 if matches!(old, OldEvents::Skip | OldEvents::CatchUp)

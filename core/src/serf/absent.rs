@@ -5,7 +5,6 @@ use core::net::SocketAddr;
 use bytes::Bytes;
 
 use crate::config::NAME_BYTES_KEPT_MAX;
-use crate::config::rule_table::Correction;
 use crate::event::{EventMember, MemberEventKind};
 use crate::layer::SwimCx;
 use crate::pool::{Profile, Vsn, WireAddr};
@@ -27,7 +26,7 @@ impl Serf {
     ) {
         let intent = self.intents.get(name);
         // Handlers that go by address would take the failure for that of the live member.
-        let is_replaced = Correction::ReplacedMembers.holds(cx.config.rules())
+        let is_replaced = !cx.config.rules().is_serf()
             && swim.records().any(|(_, it)| {
                 it.status == MemberStatus::Alive
                     && cx.pool.profile(it.profile).socket_addr() == addr

@@ -37,10 +37,10 @@ struct Due {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Forced(IdMap<Due>);
 
-/// Whether a prune waits for the member's death, and a leaver is reminded. The rules of earlier releases do neither.
+/// Whether a prune waits for the member's death, and a leaver is reminded.
 fn mends_leaves(cx: &SwimCx<'_>) -> bool {
     let rules = cx.config.rules();
-    rules.refute_unheard_leaves && rules.heal_partitions && !rules.legacy_rules
+    rules.refute_unheard_leaves && rules.heal_partitions
 }
 
 /// How long a departure takes to reach all members.

@@ -3,7 +3,6 @@
 //! docs/protocol.md, "Healing". An attempt is a ping by name over a stream: one SYN while the address is unreachable, and no
 //! exchange of state with another node that has taken the address over.
 
-mod legacy;
 mod schedule;
 
 use core::net::SocketAddr;
@@ -25,8 +24,6 @@ use crate::trace::{MemberStatus, Trace};
 const FORMER_MAX: usize = 128;
 /// How long a reaped member is remembered.
 const FORMER_AGE_MAX: u64 = 30 * 24 * 3_600 * SECOND;
-/// Until 0.1.4, two push/pulls followed so many returns in a row.
-const MERGE_RETURNS: usize = 16;
 
 /// A member that was reaped while it was failed.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -41,18 +38,11 @@ struct Former {
 pub(super) struct Heal {
     /// Oldest first.
     former: VecDeque<Former>,
-    /// With `legacy_rules`: early attempts that are left, and the failures and returns since they began.
-    early: u32,
-    changes: usize,
-    /// Members that have returned in a row.
-    #[serde(default)]
-    returns: usize,
-    /// The last failure or return.
-    changed: Instant,
+    /// The member that has failed last, until the timer fires.
     last_failed: Option<NodeId>,
     /// No ping of an absent member starts an attempt before this time.
     quiet_until: Instant,
-    /// When the timer last fired. A timer that is late takes all turns since then.
+    /// When the timer last fired.
     #[serde(default)]
     fired: Instant,
     /// How often it has fired.
@@ -84,11 +74,7 @@ impl Serf {
         if interval == 0 || !rules.heal_partitions {
             return;
         }
-        if rules.legacy_rules {
-            self.restart_back_off(failed, interval, cx);
-        } else {
-            self.plan_attempts(failed, interval, cx);
-        }
+        self.plan_attempts(failed, interval, cx);
     }
 
     /// The timer of the next attempt.
@@ -96,11 +82,7 @@ impl Serf {
         cx.timers.clear(TimerKind::Reconnect);
         let Some(heal) = &mut self.heal else { return };
         heal.former.retain(|former| cx.now.nanos_since(former.reaped) <= FORMER_AGE_MAX);
-        if cx.config.rules().legacy_rules {
-            self.on_back_off_timer(swim, cx);
-        } else {
-            self.on_attempt_timer(swim, cx);
-        }
+        self.on_attempt_timer(swim, cx);
     }
 
     /// The reaped members that are still dialed, with their addresses.
@@ -181,14 +163,5 @@ impl Serf {
         bump(&mut cx.stats.reconnects);
         cx.trace(Trace::Reconnecting { subject: node, to });
         cx.actions.push(Action::Seek { node, to });
-    }
-}
-
-/// Moves the next push/pull to within `spread` after `delay`, unless one is running. An earlier one is postponed: it would run before
-/// the gossip of a merge has ended.
-fn move_push_pull(delay: u64, spread: u64, cx: &mut SwimCx<'_>) {
-    let next = cx.now.plus_nanos(delay + cx.rng.stagger(spread));
-    if cx.timers.is_set(TimerKind::PushPull) {
-        cx.timers.set(TimerKind::PushPull, next);
     }
 }

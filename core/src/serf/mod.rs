@@ -25,7 +25,6 @@ pub(crate) mod query;
 mod resend;
 pub(crate) mod seeds;
 pub(crate) mod state;
-mod turns;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -90,8 +89,6 @@ pub(crate) struct Serf {
     reconnect_phase: u64,
     /// While members are absent.
     heal: Option<Box<heal::Heal>>,
-    #[serde(default)]
-    contacts: turns::Contacts,
     pace: pace::Pace,
     #[serde(default)]
     pub(crate) catch_up: CatchUp,
@@ -151,7 +148,6 @@ impl Serf {
             pipeline: Pipeline::new(config, recorded),
             waiting: Waiting::default(),
             heal: None,
-            contacts: turns::Contacts::default(),
             pace: pace::Pace::default(),
             seeds: None,
             seed_list: None,

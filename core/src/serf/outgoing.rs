@@ -10,7 +10,6 @@ use smallvec::SmallVec;
 
 use super::order::rank;
 use crate::config::Config;
-use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::math::retransmit_limit;
 use crate::queue::{BroadcastQueue, Shares, Take, Taken, Ticket};
@@ -160,7 +159,7 @@ impl Outgoing {
         let repeats = kind != QueueKind::Intent
             && swim.sees_loss(now)
             && self.len(kind) <= REPEATED_MAX
-            && Correction::RepeatsUnderLoss.holds(config.rules());
+            && config.rules().eager_gossip;
         Self::transmit_limit(swim, config).saturating_mul(1 + u32::from(repeats))
     }
 

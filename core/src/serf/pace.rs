@@ -136,11 +136,8 @@ impl Serf {
         let capacity = config.queue_limit(swim.records_len()).max(1);
         let burst = (config.event_buffer as usize).min(capacity);
         let flood = (config.event_buffer as usize / WINDOW_DIVISOR).clamp(1, capacity);
-        let has_room = if config.rules().legacy_rules {
-            self.outgoing.len(QueueKind::Event) < flood
-        } else {
-            pace.sent.len() < burst && (pace.flood_until <= cx.now || pace.queued < flood)
-        };
+        let has_room =
+            pace.sent.len() < burst && (pace.flood_until <= cx.now || pace.queued < flood);
         has_room || pace.free_at <= cx.now || pace.delayed.len() > DELAYED_MAX
     }
 
@@ -168,7 +165,6 @@ impl Serf {
             queued = self.broadcast(QueueKind::Event, message, swim, cx);
             if let Some(ticket) = queued
                 && self.is_paced(swim, cx.config)
-                && !cx.config.rules().legacy_rules
             {
                 self.track(ticket, cx.config);
             }

@@ -4,7 +4,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::rule_table::Correction;
 use crate::config::{Config, Mutant};
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, QueryEvent, UserEvent};
 use crate::layer::{Action, SwimCx};
@@ -56,7 +55,6 @@ impl Serf {
         self.seeds.iter().for_each(|it| it.hold_names(held));
         self.mass_failure.iter().for_each(|it| it.hold_names(held));
         self.coordinates.iter().for_each(|it| it.hold_names(held));
-        self.contacts.hold_names(held);
         self.departed.forced.hold_names(held);
     }
 
@@ -172,10 +170,9 @@ impl Serf {
                 cx.actions.push(Action::Event(Event::User(event)));
             }
             Some(coalescer) => {
-                if Correction::LateEvents.holds(cx.config.rules()) {
-                    let may_drop = ltime < self.catch_up.added_below
-                        || !Correction::AddedEvents.holds(cx.config.rules());
-                    if may_drop && self.events.is_superseded(&event, path) {
+                if cx.config.rules().ordered_events {
+                    if ltime < self.catch_up.added_below && self.events.is_superseded(&event, path)
+                    {
                         cx.note(|| Note::EventSuperseded { name: event.name, ltime });
                         return;
                     }

@@ -12,7 +12,6 @@ use super::Serf;
 use super::order::{Rank, rank};
 use super::query::INTERNAL_PREFIX;
 use crate::collections::Order as _;
-use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::msg::serf::{QUERY_FLAG_RESENT, QueryMessage};
 use crate::queue::Ticket;
@@ -60,7 +59,7 @@ impl Serf {
         cx: &mut SwimCx<'_>,
     ) -> Option<Ticket> {
         let ticket = self.outgoing.push(kind, message.clone(), swim, cx)?;
-        if Correction::Resend.holds(cx.config.rules()) {
+        if cx.config.rules().ring_gossip {
             let messages = &mut self.recent.messages;
             messages.push_back(Queued { at: cx.now, ticket, message });
             let mut bytes = 0;

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::collections::CollectTree as _;
 use crate::config::StateRules;
-use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::note::Note;
 use crate::pool::{NodeId, Pool};
@@ -73,8 +72,7 @@ impl Serf {
     /// Until the first check of the seeds, those of the first join stand in for them. That join can take `tcp_timeout`.
     pub(crate) fn assume_seed_list(&mut self, seeds: &[SocketAddr], swim: &Swim, cx: &SwimCx<'_>) {
         let own = cx.pool.profile(swim.own().profile).socket_addr();
-        self.has_joined_other |=
-            Correction::SeedEvidence.holds(cx.config.rules()) && seeds.iter().any(|it| *it != own);
+        self.has_joined_other |= !cx.config.rules().is_serf() && seeds.iter().any(|it| *it != own);
         if self.seed_list.is_none() {
             self.set_seed_list(seeds, swim, cx);
         }
@@ -166,7 +164,7 @@ impl Serf {
         let is_failed = status(seed.member) == Some(MemberStatus::Failed);
         let is_same = seed.member.is_some() && peer == seed.member;
         let (rules, is_new) = (cx.config.rules(), cx.now < seed.new_until);
-        let is_strict = Correction::SeedEvidence.holds(rules);
+        let is_strict = !rules.is_serf();
         let expected = match is_strict {
             true if seed.is_unproven() => None,
             true if is_same && is_only && rules.compare_seed_lists => Some(digest(&[addr])),
@@ -179,7 +177,7 @@ impl Serf {
             standing.is_some_and(|it| it.knows_caller) || is_failed && is_same || has_same_seeds;
         let is_trusted = is_known || has_moved || !seeds.has_met;
         // The name may have been pointed at the first host of another cluster. Only a node that has lost all members follows it.
-        let follows = swim.alive_len() <= 1 || !Correction::NewSeeds.holds(rules);
+        let follows = swim.alive_len() <= 1 || !is_strict;
         let has_waited =
             seed.fresh_since.is_some_and(|since| cx.now.nanos_since(since) >= FRESH_FOR);
         // It may not have noticed that loss yet.
@@ -220,7 +218,7 @@ impl Serf {
             None => self.formers().any(|(former, at)| former == id && Some(at) == addr),
         };
         let seed = self.seeds.as_ref().zip(addr).and_then(|(it, addr)| it.by_addr.get(&addr));
-        let is_strict = Correction::SeedEvidence.holds(rules) && !self.is_fresh(swim);
+        let is_strict = !rules.is_serf() && !self.is_fresh(swim);
         let is_seed = seed.is_some_and(|it| it.is_dialed && !(is_strict && it.is_unproven()));
         let knows_caller = is_seed || pool.find(name).is_some_and(is_member);
         // The only seed of a cluster has no reason to join anybody.

@@ -5,7 +5,6 @@
 
 use super::{Journal, has_event_clock};
 use crate::config::StateRules;
-use crate::config::rule_table::Correction;
 
 const CLAIM: &str = "# events of ";
 
@@ -32,7 +31,7 @@ impl Past {
     #[must_use]
     pub fn read(file: &[u8], name: &str, rejoin_after_leave: bool, rules: &StateRules) -> Self {
         let has_clock = has_event_clock(file, rejoin_after_leave);
-        if !Correction::OwnEvents.holds(rules) {
+        if !rules.catch_up_events {
             return Self { owner: None, is_resumed: has_clock, newest: 0 };
         }
         let (mut is_claimed, mut newest) = (false, 0);

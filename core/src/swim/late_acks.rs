@@ -6,7 +6,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::swim::suspicion::Sent;
 use crate::time::{Instant, duration_nanos};
@@ -40,7 +39,7 @@ struct LateAck {
 impl LateAcks {
     /// The window of a probe has ended, and its ack may still be on its way.
     pub(super) fn expect(&mut self, ping: Sent, cx: &SwimCx<'_>) {
-        if Correction::LateAcks.holds(cx.config.rules()) {
+        if cx.config.rules().verify_deaths {
             self.ended.drain(..usize::from(self.ended.len() == ENDED_MAX));
             self.ended.push(ping);
         }
@@ -60,9 +59,7 @@ impl LateAcks {
             it.successors += 1;
             it.successors < RECENT_MAX
         });
-        if rtt > duration_nanos(cx.config.probe_interval)
-            && Correction::LateAcks.holds(cx.config.rules())
-        {
+        if rtt > duration_nanos(cx.config.probe_interval) && cx.config.rules().verify_deaths {
             self.late.push(LateAck { arrived_at: cx.now, rtt, successors: 0 });
         }
     }

@@ -108,14 +108,6 @@ impl Swim {
         cx.timers.set(TimerKind::ProbeWindow, cx.now.plus_nanos(wait));
     }
 
-    /// The ping could not leave this machine, which says nothing about its target: the round ends without a verdict.
-    pub(crate) fn abandon_probe(&mut self, timers: &mut Timers) {
-        if self.probe.take_if(|round| !round.indirect).is_some() {
-            self.probe_missed = false;
-            timers.clear(TimerKind::ProbeWindow);
-        }
-    }
-
     /// The ping could not leave this machine. The relays are asked at once, so that their nacks arrive within the window.
     pub(crate) fn leave_probe_to_relays(&mut self, now: Instant, timers: &mut Timers) {
         if let Some(round) = self.probe.as_mut().filter(|round| !round.indirect) {

@@ -1,7 +1,6 @@
 //! Anti-entropy: when full state is exchanged, which exchanges are refused, and how the remote state is merged.
 
 use crate::config::Mutant;
-use crate::config::rule_table::Correction;
 use crate::layer::{Name, Send, SwimCx};
 use crate::math::push_pull_interval;
 use crate::pool::{NodeId, Vsn};
@@ -69,7 +68,7 @@ impl Swim {
 
     /// A failed or reaped member is back. A push/pull that is running schedules the next one when it ends.
     pub(crate) fn on_return(&mut self, cx: &mut SwimCx<'_>) {
-        if Correction::Merges.holds(cx.config.rules())
+        if cx.config.rules().heal_partitions
             && merge_base(cx) > 0
             && self.returns.add(cx.now, merge_base(cx))
             && cx.timers.is_set(TimerKind::PushPull)

@@ -5,7 +5,6 @@
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::config::rule_table::Correction;
 use crate::layer::{Send, SwimCx};
 use crate::note::Note;
 use crate::pool::NodeId;
@@ -160,7 +159,7 @@ impl Swim {
         let is_useful =
             fanout > 0 && self.table.len() > fanout + 1 && !cx.config.gossip_interval.is_zero();
         let is_free = self.reach.search.is_none() && self.reach.next_search_at <= cx.now;
-        if count == 0 || !is_useful || !is_free || !Correction::Search.holds(cx.config.rules()) {
+        if count == 0 || !is_useful || !is_free || !cx.config.rules().ring_gossip {
             return;
         }
         // The nacks are probably late too, and a search would prolong the congestion. `is_network_slow` would not do here, because

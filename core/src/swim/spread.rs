@@ -144,9 +144,7 @@ impl Swim {
         let fanout = cx.config.gossip_nodes as usize;
         let is_late = core::mem::take(&mut self.spread.is_late);
         // The recently dead take places in a round too.
-        let members =
-            if cx.config.rules().legacy_rules { self.alive_len() } else { self.table.len() };
-        let is_small = members <= fanout + 1;
+        let is_small = self.table.len() <= fanout + 1;
         if !cx.config.rules().ring_gossip || fanout < 2 || is_small && !is_late {
             return None;
         }

@@ -4,7 +4,6 @@
 //! of. So every holder pings the suspect shortly before the deadline, with the suspicion attached, and only an unanswered
 //! ping lets the suspicion expire or a `dead` message count. The ping overlaps the timeout and adds nothing to it.
 
-use crate::config::rule_table::Correction;
 use crate::layer::{Name, Send, SwimCx};
 use crate::note::Note;
 use crate::pool::NodeId;
@@ -98,7 +97,6 @@ impl Swim {
         // The suspect has answered the last check, and a confirmation or a pause has left no time for the next.
         if suspicion.deadline() <= cx.now
             && suspicion.check.as_ref().is_some_and(|check| check.sent.is_none())
-            && !cx.config.rules().legacy_rules
         {
             return self.send_check(node, member, self.trusts_own_link(cx), cx);
         }
@@ -184,9 +182,7 @@ impl Swim {
         }
         let timing = self.timing(cx);
         // When a cut is repaired, each side hears that its own members are dead. One lost ping must not decide that.
-        if Correction::TimeToRefute.holds(cx.config.rules())
-            && cx.now.plus_nanos(timing.lead(suspicion)) < suspicion.earliest()
-        {
+        if cx.now.plus_nanos(timing.lead(suspicion)) < suspicion.earliest() {
             cx.note(|| Note::DeathDeferred { node, from: from.known() });
             self.hasten_suspicion(node, cx);
             self.follow_verdict(node, cx);
@@ -213,9 +209,8 @@ impl Swim {
     /// Gives a suspect that another member has declared dead only as much time as a LAN does. Otherwise a member with slower timers,
     /// such as a remote load balancer with the WAN profile, would list a crashed host for half a minute longer than the others.
     fn follow_verdict(&mut self, node: NodeId, cx: &mut SwimCx<'_>) {
-        let (is_on, timing) =
-            (Correction::FasterVerdicts.holds(cx.config.rules()), self.timing(cx));
-        let Some(suspicion) = self.suspicions.get_mut(&node).filter(|_| is_on) else { return };
+        let timing = self.timing(cx);
+        let Some(suspicion) = self.suspicions.get_mut(&node) else { return };
         let soonest = cx.now.plus_nanos(timing.lead(suspicion));
         let Some(deadline) = suspicion.lan_deadline(soonest, cx.config) else { return };
         suspicion.check.iter_mut().for_each(|it| it.pings_left = Some(FOLLOWING_PINGS));

@@ -13,6 +13,7 @@ pub(super) fn scenario(spec: &Spec, text: &str) -> Value {
         "text": text,
         "title": root.title,
         "description": root.description,
+        "note": spec.retired_keys_note().unwrap_or_default(),
         // JavaScript's numbers have 53 bits.
         "seed": root.seeds[0].to_string(),
         "duration": micros(root.duration),

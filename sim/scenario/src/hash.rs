@@ -3,7 +3,7 @@
 use std::fmt::{self, Write};
 
 use uwasa_core::config::{Options, StateRules};
-use uwasa_core::internal::{RULES, corrected_by};
+use uwasa_core::internal::RULES;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use crate::{Datacenter, FaultKind, RemoteClients, Scenario, Servers, Start, Variant, Variants};
@@ -29,7 +29,7 @@ pub(super) fn config_hash(
 
 /// Adds when and how hosts join, and whether bytes are sampled, to the hash of a datacenter.
 pub(super) fn with_joins(mut datacenter: Datacenter) -> Datacenter {
-    let has_seeds = matches!(datacenter.start, Start::Cold { .. }) && !datacenter.legacy_joins;
+    let has_seeds = matches!(datacenter.start, Start::Cold { .. });
     let mut change = u64::from(datacenter.joins_any_seed)
         | u64::from(has_seeds) << 1
         | u64::from(datacenter.buggify) << 2
@@ -57,21 +57,22 @@ impl Write for Hasher {
 /// Version of the form below; a change of the form changes every hash, and this number says so.
 const FORM: u32 = 4;
 
-/// Writes the rules so that a scenario has the hash that it had before a rule existed if it runs as it did then.
+/// Writes the rules in the text that 0.1.7 has hashed, so that its sweeps can be resumed, and merged with new parts.
 fn write_rules(rules: &StateRules, out: &mut Hasher) -> fmt::Result {
-    let mut hashed = *rules;
-    // Without the rules that they modify, these two make no difference.
-    hashed.heal_in_turns |= !rules.heal_partitions;
-    hashed.legacy_rules |=
-        !(rules.eager_gossip || rules.ring_gossip || rules.heal_partitions || rules.pace_events);
-    let values = RULES.iter().map(|rule| (rule, *(rule.switch)(&mut hashed)));
-    let listed = Vec::from_iter(values.filter(|(rule, is_on)| rule.unhashed != Some(*is_on)));
-    if listed.iter().any(|(rule, is_on)| rule.unhashed.is_some() || !is_on) {
-        let listed =
-            Vec::from_iter(listed.iter().map(|(rule, is_on)| format!("{}: {is_on}", rule.name)));
-        writeln!(out, "StateRules {{ {} }}", listed.join(", "))?;
+    let (mut copy, mut listed) = (*rules, Vec::new());
+    for (index, (name, switch)) in RULES.iter().enumerate() {
+        let is_on = *switch(&mut copy);
+        if index < 4 || is_on != (*name == "ordered_events") {
+            listed.push(format!("{name}: {is_on}"));
+        }
+        if *name == "pace_events" {
+            let has_any = rules.eager_gossip || rules.ring_gossip || rules.heal_partitions || is_on;
+            listed.extend(rules.heal_partitions.then(|| "heal_in_turns: false".into()));
+            listed.extend(has_any.then(|| "legacy_rules: false".into()));
+        }
     }
-    corrected_by(rules).map_or(Ok(()), |release| writeln!(out, "release {release}"))
+    writeln!(out, "StateRules {{ {} }}", listed.join(", "))?;
+    if rules.is_serf() { Ok(()) } else { writeln!(out, "release 0.1.7") }
 }
 
 fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -> fmt::Result {
@@ -161,31 +162,37 @@ fn write_servers(servers: &Servers, out: &mut Hasher) -> fmt::Result {
 mod tests {
     use crate::Spec;
 
+    fn spec(config: &str) -> Spec {
+        Spec::of(&format!("title = 't'\nnodes = 3\nduration = '5s'\nconfig = {{ {config} }}"))
+    }
+
     #[test]
-    fn the_rules_of_each_release_keep_their_hash() {
-        let hash = |config| {
-            Spec::of(&format!("title = 't'\nnodes = 3\nduration = '5s'\nconfig = {{ {config} }}"))
-                .root()
-                .config_hash
-        };
-        let first = uwasa_core::internal::later_rules().map(|it| format!("{} = false", it.name));
-        let first = Vec::from_iter(first).join(", ");
+    fn the_rules_keep_the_hashes_of_0_1_7() {
         for (config, pinned) in [
-            ("release = '0.1.4'", 0x3abe_7369_6937_8ae1),
-            ("release = '0.1.5'", 0xc5c4_dc3d_ce3f_5053),
+            ("", 0xeb7b_b5a5_768a_6d48),
             ("rules = 'serf'", 0xac76_e658_1785_19be),
-            ("legacy_rules = true", 0x02a7_299b_f603_6bf6),
-            ("legacy_rules = true, heal_in_turns = true", 0xc975_8705_bdba_78a0),
-            ("legacy_joins = true", 0xc158_d06b_765c_ba17),
-            (
-                "release = '0.1.4', ordered_events = false, heal_partitions = false",
-                0xdc51_c412_8ad7_8498,
-            ),
-            ("release = '0.1.4', rules = 'serf', pace_leaves = true", 0x301f_067a_eba1_20ec),
-            (&first, 0x675e_ed2c_9583_bcd1),
+            ("ordered_events = false, heal_partitions = false", 0xa71d_bacd_d588_9e22),
+            ("rules = 'serf', ring_gossip = true, pace_leaves = true", 0x14ff_a40a_37aa_2e51),
         ] {
-            assert_eq!(hash(config), pinned, "{config}");
-            assert_ne!(hash(""), pinned);
+            assert_eq!(spec(config).root().config_hash, pinned, "{config}");
         }
+    }
+
+    #[test]
+    fn retired_keys_change_nothing() {
+        let old = spec(
+            "release = '0.1.4', heal_in_turns = true, legacy_rules = true, legacy_joins = true",
+        );
+        assert_eq!(old.root().config_hash, spec("").root().config_hash);
+        assert!(old.retired_keys_note().is_some() && spec("").retired_keys_note().is_none());
+    }
+
+    #[test]
+    fn five_rules_that_are_off_leave_the_others_on() {
+        let spec = spec(
+            "eager_gossip = false, ring_gossip = false, verify_deaths = false, heal_partitions = false, pace_events = false",
+        );
+        let mut rules = *spec.root().config.rules();
+        assert_eq!(super::RULES.iter().filter(|(_, switch)| *switch(&mut rules)).count(), 10);
     }
 }

@@ -6,7 +6,13 @@ use crate::field::Table;
 use crate::problem::Problems;
 
 /// Each key, after the name of the table or action that it belonged to.
-const KEYS: [(&str, &str); 1] = [("reconfigure", "level")];
+const KEYS: [(&str, &str); 5] = [
+    ("config", "release"),
+    ("config", "heal_in_turns"),
+    ("config", "legacy_rules"),
+    ("config", "legacy_joins"),
+    ("reconfigure", "level"),
+];
 
 /// Accepts the retired keys of `owner` in its table, whatever their values. Returns whether the table has any.
 pub(crate) fn accept(owner: &str, table: &mut Table<'_>, problems: &mut Problems<'_>) -> bool {

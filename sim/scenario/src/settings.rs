@@ -9,14 +9,13 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use uwasa_core::config::Mutant;
 use uwasa_core::config::settings::{Kind, LIFEGUARD, SETTINGS, Setting, Value};
 use uwasa_core::config::{Config, Options, StateRules, TimerPhase, is_strict_name};
-use uwasa_core::internal::{Release, Rule, added_rules, as_released};
 use uwasa_core::keyring::{Key, Keyring};
 
 use super::document::Value as Written;
 use super::fault::Placed;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
-use crate::{Claimed, Datacenter, Fault, FaultKind, NodeSpec, Scenario};
+use crate::{Claimed, Datacenter, Fault, FaultKind, NodeSpec, Scenario, retired};
 
 /// Keys that people look for here and that live elsewhere.
 const HINTS: [(&str, &str); 4] = [
@@ -30,7 +29,6 @@ const HINTS: [(&str, &str); 4] = [
 pub(super) struct Settings {
     pub(super) config: Arc<Config>,
     pub(super) joins_any_seed: bool,
-    pub(super) legacy_joins: bool,
     pub(super) buggify: bool,
     pub(super) buggify_driver: bool,
     exact_bytes: bool,
@@ -41,10 +39,9 @@ pub(super) struct Settings {
 impl Settings {
     /// Adds the switches that a [`Scenario`] has no field for.
     pub(super) fn apply_to(&self, scenario: Scenario) -> Datacenter {
-        let &Self { joins_any_seed, legacy_joins, buggify, buggify_driver, .. } = self;
+        let &Self { joins_any_seed, buggify, buggify_driver, .. } = self;
         Datacenter {
             joins_any_seed,
-            legacy_joins,
             buggify,
             buggify_driver,
             sampled_from: (!self.exact_bytes).then_some(crate::sampling::NODES_MIN),
@@ -157,9 +154,8 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
     let phases = [("random", TimerPhase::Random), ("lockstep", TimerPhase::Aligned)];
     let phase = root.field("phase").and_then(|field| field.word(&phases, problems));
     let (mut options, mut rules) = (Options::lan(), StateRules::default());
-    let (mut places, mut joins_any_seed, mut legacy_joins) = (Vec::new(), false, false);
-    let (mut buggify, mut buggify_driver, mut exact_bytes, mut release) =
-        (false, false, false, None);
+    let (mut places, mut joins_any_seed) = (Vec::new(), false);
+    let (mut buggify, mut buggify_driver, mut exact_bytes) = (false, false, false);
     let has_servers = root.field("servers").is_some();
     let mut place = root.place();
     let wanted = "a table such as { preset = \"lan\" }";
@@ -179,36 +175,28 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
             reader.read(&mut options, &mut rules);
             joins_any_seed =
                 reader.field("mutant").is_some_and(|it| mutant(&it, &mut options, problems));
-            [legacy_joins, buggify_driver] = ["legacy_joins", "buggify_driver"].map(|key| {
-                let set = table.field(key).filter(|it| it.boolean(problems) == Some(true));
-                if let Some(it) = set.as_ref().filter(|_| has_servers) {
-                    it.refuse("applies only to a scenario without servers: leave it out", problems);
-                }
-                set.is_some()
-            });
-            release = table.field("release").and_then(|it| it.word(&Release::NAMED, problems));
+            let driver =
+                table.field("buggify_driver").filter(|it| it.boolean(problems) == Some(true));
+            if let Some(it) = driver.as_ref().filter(|_| has_servers) {
+                it.refuse("applies only to a scenario without servers: leave it out", problems);
+            }
+            buggify_driver = driver.is_some();
             [buggify, exact_bytes] = ["buggify", "exact_bytes"]
                 .map(|key| table.field(key).and_then(|it| it.boolean(problems)) == Some(true));
+            retired::accept("config", &mut table, problems);
             table.finish(&HINTS, problems);
         }
     }
-    // A scenario with the rules of an earlier release, or with each of Serf's, runs as it did.
-    let is_earlier = legacy_joins || rules.selects_earlier_release();
-    for &Rule { name, switch, .. } in added_rules() {
-        // `consul` does not catch up on events.
-        let is_off = is_earlier || has_servers && name == "catch_up_events";
-        *switch(&mut rules) &= !is_off || places.iter().any(|(key, _)| *key == name);
+    // `consul` does not catch up on events.
+    if has_servers && places.iter().all(|(key, _)| *key != "catch_up_events") {
+        rules.catch_up_events = false;
     }
-    legacy_joins |= rules.selects_earlier_release();
-    let implied = if is_earlier { Release::unnamed() } else { Release::CURRENT };
-    let rules = as_released(rules, release.unwrap_or(implied));
     options.timer_phase = phase.unwrap_or_default();
     options.trace = true;
     let config = validated(options, place, &places, problems).with_rules(rules);
     Settings {
         config: Arc::new(config),
         joins_any_seed,
-        legacy_joins,
         buggify,
         buggify_driver,
         exact_bytes,

@@ -31,8 +31,6 @@ pub struct Datacenter {
     pub is_wan: bool,
     /// The planted bug `retired_seed_reused`: agents join their seeds again without asking who is there.
     pub joins_any_seed: bool,
-    /// Processes join as in the capsules of releases up to 0.1.3.
-    pub legacy_joins: bool,
     /// Applications and disks do what is legal but rare.
     pub buggify: bool,
     /// So does the driver of each node.
@@ -110,7 +108,6 @@ impl Datacenter {
     /// A LAN pool with nothing beyond what a [`Scenario`] holds.
     pub fn plain(scenario: Scenario) -> Self {
         Self {
-            legacy_joins: scenario.config.rules().selects_earlier_release(),
             arrivals: BTreeMap::new(),
             script: Script::default(),
             of_reachable: Vec::new(),

@@ -66,7 +66,7 @@ fn mistakes_are_refused_with_their_remedy() {
             "fault = [{ at = '1s', crash = '*', every = '1s', cycle = { on = '1s', off = '1s' } }]",
             "conflicts with `every`",
         ),
-        ("servers = 3\nconfig.legacy_joins = true", "without servers"),
+        ("servers = 3\nconfig.buggify_driver = true", "without servers"),
     ] {
         let errors = Spec::parse(&format!("{HEAD}{rest}"), "t.toml".as_ref(), &[])
             .expect_err(rest)

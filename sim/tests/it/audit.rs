@@ -1,23 +1,17 @@
-//! `sim audit` finds what the first version of the rules did worse than Serf, and nothing in today's.
+//! `sim audit` finds what is worse than with Serf when a rule is missing, and nothing with all rules.
 
 use crate::program::{folder, sim, text};
 
 #[test]
 #[ignore = "runs in `cargo campaigns`"]
-fn the_search_finds_the_losses_of_earlier_rules() {
+fn the_search_finds_the_losses_that_each_rule_prevents() {
     let dir = folder("audit-rules");
     for (situation, count, measure, rule) in [
-        ("lan:receiver-blackout", "80", "missed-events", "legacy_rules=true"),
-        ("lan:small-buffer", "20", "missed-replies", "legacy_rules=true"),
         ("lan:restart", "30", "duplicates", "skip_old_queries=false"),
         ("lan:competing-queries", "60", "missed-replies", "bypass_backlog=false"),
         ("wan:competing-events", "20", "missed-events", "bypass_backlog=false"),
         ("local:leave", "150", "failed-leaves", "pace_leaves=false"),
         ("local:replaced-seed", "30", "lasting-splits", "compare_seed_lists=false"),
-        ("lan:slow-line", "80", "lasting-splits", "release='0.1.6'"),
-        ("lan:seed-reboot", "5", "duplicates", "release='0.1.4'"),
-        ("lan:new-seed", "5", "old-events", "release='0.1.4'"),
-        ("lan:switched-seed", "5", "wrong-merges", "release='0.1.4'"),
     ] {
         let search = |more: &[&str]| {
             let output = sim(
@@ -34,37 +28,19 @@ fn the_search_finds_the_losses_of_earlier_rules() {
 }
 
 #[test]
-fn pairs_of_runs_differ_under_the_rules_of_0_1_5_and_not_under_todays() {
+fn pairs_of_runs_that_once_differed_agree() {
     let dir = folder("audit-pairs");
-    for (seed, difference) in [
-        // An announcement before the join, a replay after a reconnect, and the report of a host that was cut off.
-        ("25", "host1 runs \"deploy 2\" of host2 only under Serf's"),
-        ("40", "host1 runs \"alert 1\" of host2 only under Serf's"),
-        ("57", "host1 runs \"alert 2\" of host2 only under Serf's"),
-        // A new seed behind the old name, and a snapshot that Serf's agent wrote.
-        ("95", "host1 lists host3 only under Uwasa's"),
-        ("30", "host2 runs \"deploy 2\" of host1 only under Serf's"),
+    for (seed, case) in [
+        ("25", "an announcement before the join"),
+        ("40", "a replay after a reconnect"),
+        ("57", "the report of a host that was cut off"),
+        ("95", "a new seed behind the old name"),
+        ("30", "a snapshot that Serf's agent wrote"),
+        ("13", "a new host that another new host has met first"),
     ] {
-        let search = |more: &[&str]| {
-            sim(&dir, &[&["audit", "pairs", "--seed", seed, "--count", "1"], more].concat())
-        };
-        let old = search(&["--set", "config.release='0.1.5'"]);
-        let found = text(&old.stdout);
-        assert!(old.status.code() == Some(1) && found.contains(difference), "{seed}: {found}");
-        assert!(found.contains("[[node]]"), "it is not shrunk: {found}");
-        assert_eq!(search(&[]).status.code(), Some(0), "{seed}");
+        let output = sim(&dir, &["audit", "pairs", "--seed", seed, "--count", "1"]);
+        assert_eq!(output.status.code(), Some(0), "{case}: {}", text(&output.stdout));
     }
-}
-
-#[test]
-fn a_new_host_that_another_has_met_first_runs_old_events_under_the_rules_of_0_1_6_only() {
-    let dir = folder("audit-newcomers");
-    let search = |more: &[&str]| {
-        sim(&dir, &[&["audit", "pairs", "--seed", "13", "--count", "1"], more].concat())
-    };
-    let found = text(&search(&["--set", "config.release='0.1.6'"]).stdout);
-    assert!(found.contains("although it was no member then"), "{found}");
-    assert_eq!(search(&[]).status.code(), Some(0));
 }
 
 /// Serf's agent refuses the old events of a merging cluster here only because it has skipped those of its own.

@@ -104,6 +104,32 @@ fn endless_and_silent_files_are_refused_soon() {
 }
 
 #[test]
+fn capsules_with_retired_keys_run_under_todays_rules_and_say_so_once() {
+    let dir = folder("files-retired-keys");
+    for name in ["cold-start-0.1.3.capsule.toml", "retired-keys-0.1.6.capsule.toml"] {
+        let output = sim(&dir, &["replay", stored(name).to_str().expect("a path")]);
+        let (shown, errors) = (text(&output.stdout), text(&output.stderr));
+        assert!(output.status.success() && shown.contains("the runs differ"), "{shown}{errors}");
+        assert_eq!(errors.matches("runs under today's rules").count(), 1, "{errors}");
+        assert!(errors.contains("`legacy_rules` of `config`"), "{errors}");
+    }
+}
+
+#[test]
+fn a_snapshot_and_a_sweep_with_a_retired_key_say_so_once() {
+    let dir = folder("files-retired-release");
+    let scenario = "title = 't'\nnodes = 2\nduration = '1s'\nseeds = 1\nconfig.release = '0.1.5'";
+    fs::write(dir.join("old.toml"), scenario).expect("a scenario");
+    for args in [
+        ["run", "old.toml", "--snapshot", "old.snap", "--bless"],
+        ["sweep", "old.toml", "--grid", "nodes=2,3", "--out", "sweep"],
+    ] {
+        let errors = text(&sim(&dir, &args).stderr);
+        assert_eq!(errors.matches("retired: `release` of `config`").count(), 1, "{errors}");
+    }
+}
+
+#[test]
 fn stored_files_of_every_version_are_read() {
     let capsule = fs::read_to_string(stored("capsule-1.toml")).expect("a capsule");
     let capsule = Capsule::parse(&capsule).expect("a capsule of format 1");

@@ -11,8 +11,18 @@ use uwasa_sim_engine::results::metrics::{EventSpread, SeedResult};
 use crate::harness::{load, run};
 
 /// The seeds reach their cause without these rules, so that is the run that is pinned. With them no invariant may break.
-const LATER_RULES: [&str; 5] =
-    ["eager_gossip", "ring_gossip", "verify_deaths", "heal_partitions", "pace_events"];
+const LATER_RULES: [&str; 10] = [
+    "eager_gossip",
+    "ring_gossip",
+    "verify_deaths",
+    "heal_partitions",
+    "pace_events",
+    "catch_up_events",
+    "skip_old_queries",
+    "bypass_backlog",
+    "pace_leaves",
+    "compare_seed_lists",
+];
 
 fn summary(name: &str, seeds: &[u64]) -> String {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/regressions/{name}.toml"));

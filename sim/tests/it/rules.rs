@@ -15,7 +15,6 @@ fn each_rule_has_a_scenario_that_fails_without_it() {
         ("cut-off-rack", "3", "ring_gossip", &[]),
         ("one-cut-off", "3", "verify_deaths", &[]),
         ("partition-long", "1", "heal_partitions", &[]),
-        ("partition-long", "10", "heal_in_turns", &["nodes=3", "config.legacy_rules=true"]),
         ("event-flood", "1", "pace_events", &["nodes=12", "work[0].count=1500"]),
     ] {
         for (is_on, code) in [(true, 0), (false, 1)] {

@@ -204,13 +204,4 @@ fn agents_that_restart_during_a_partition_reunite_through_their_seeds() {
     let restarts = "nodes = 4\nstart = { kind = 'cold', join = ['host1'], retry = '2s' }\nduration = '150s'\n\
         fault = [{ at = '15s', for = '120s', partition = 'host3..host4' }, { at = '70s', restart = '*', every = '3s', snapshot = 'kept' }]";
     assert!(go(restarts).recovery.whole_again.is_some());
-    assert_eq!(go(&format!("config.legacy_joins = true\n{restarts}")).recovery.whole_again, None);
-}
-
-#[test]
-fn a_capsule_of_a_release_keeps_the_joins_that_it_was_recorded_with() {
-    let capsule =
-        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats/cold-start-0.1.3.capsule.toml");
-    let said = text(&sim(&folder("splits-capsule"), &["replay", capsule]).stdout);
-    assert!(said.lines().any(|it| it.contains("trace hash") && it.contains("the same")), "{said}");
 }

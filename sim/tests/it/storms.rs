@@ -1,20 +1,20 @@
-//! Events, queries and merges while packets are full or lost. Release 0.1.4 misses each expectation.
+//! Events, queries and merges while packets are full or lost. Serf's rules miss each expectation.
 
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_scenario::Spec;
 
 #[track_caller]
-fn is_corrected(seeds: u64, text: &str) {
-    for (release, is_met) in [("0.1.5", true), ("0.1.4", false)] {
-        let spec = Spec::of(&format!("title = 't'\nconfig.release = '{release}'\n{text}"));
+fn needs_own_rules(seeds: u64, text: &str) {
+    for (rules, is_met) in [("uwasa", true), ("serf", false)] {
+        let spec = Spec::of(&format!("title = 't'\nconfig.rules = '{rules}'\n{text}"));
         let miss = (1..=seeds).find_map(|seed| {
             let result = run(&spec, seed, &Options::default()).into_root().result;
             let broken = result.invariants.iter().find(|it| it.standing == Standing::Fail);
-            assert!(broken.is_none(), "{release}, seed {seed}: {broken:?}");
+            assert!(broken.is_none(), "{rules}, seed {seed}: {broken:?}");
             result.verdicts.into_iter().find(|it| !it.held)
         });
-        assert_eq!(miss.is_none(), is_met, "{release}: {miss:?}");
+        assert_eq!(miss.is_none(), is_met, "{rules}: {miss:?}");
     }
 }
 
@@ -29,7 +29,7 @@ fn facts_starve_neither_events_nor_large_queries() {
         expect = [{{ event_coverage = {{ event = 'e', share = 0.95, within = '2s' }} }},
           {{ query = {{ name = 'q', acks = 0.95, within = '3s' }} }}]"
     );
-    is_corrected(2, &text);
+    needs_own_rules(2, &text);
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn the_transmit_limit_leaves_no_member_out_under_loss() {
     let text = "nodes = 30\nduration = '5.1s'\nnetwork.loss = 0.3
         work = [{ at = '3s', event = 'e' }]
         expect = [{ event_coverage = { event = 'e', within = '2s' } }]";
-    is_corrected(20, text);
+    needs_own_rules(20, text);
 }
 
 #[test]
@@ -49,5 +49,5 @@ fn a_merge_does_not_wait_for_gossip_also_with_a_crash_and_serfs_members() {
         expect = [{{ figure = {{ name = 'split_merged', at_most = '12s' }} }}, {{ detected = {{ node = 'host3', within = '18s' }} }}]",
         "x".repeat(480)
     );
-    is_corrected(2, &text);
+    needs_own_rules(2, &text);
 }

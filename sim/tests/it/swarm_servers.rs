@@ -104,6 +104,7 @@ fn the_bugs_that_the_swarm_has_found_stay_fixed() {
         }
         let text = std::fs::read_to_string(file.path()).expect("a text");
         let capsule = Capsule::parse(&text).expect("a capsule");
+        assert_eq!(Spec::of(&capsule.scenario).retired_keys_note(), None, "{text}");
         for seed in [capsule.seed, 1, 2, 3].into_iter().take(campaign::size(1, 4)) {
             let trial =
                 run_text(&capsule.scenario, seed, &capsule.invariant).expect("a valid scenario");

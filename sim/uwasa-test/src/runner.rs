@@ -202,7 +202,9 @@ fn not_deterministic(seed: u64, scenario: &str) -> Outcome {
 /// Real members start alone, so a warm start would hide an application's bugs at its start.
 pub(crate) fn cold_by_default(text: &str) -> Result<String, Error> {
     // Errors refer to the user's line numbers.
-    parse(text)?;
+    if let Some(note) = parse(text)?.spec.retired_keys_note() {
+        eprintln!("{note}");
+    }
     let has_start = Document::parse(text).is_ok_and(|it| it.0.contains_key("start"));
     Ok(if has_start {
         text.into()

@@ -139,11 +139,7 @@ fn a_panic_is_found_shrunk_reported_and_replayed() {
         .unwrap();
     let violation = outcome.violation().unwrap();
     assert!(violation.invariant == "panic" && violation.text.contains("<a> bug"), "{outcome}");
-    assert!(
-        violation.scenario.matches("[[fault]]").count() <= 1
-            && !violation.scenario.contains("legacy"),
-        "{outcome}"
-    );
+    assert!(violation.scenario.matches("[[fault]]").count() <= 1, "{outcome}");
     assert_eq!(
         Simulation::new(&violation.scenario, app).run().unwrap().violation(),
         Some(violation)

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Map, Value as Json};
-use uwasa_core::config::settings::{Kind, LIFEGUARD, SETTINGS, Setting, Value};
+use uwasa_core::config::settings::{Kind, LIFEGUARD, RETIRED, SETTINGS, Setting, Value};
 use uwasa_core::config::{Options, StateRules};
-use uwasa_core::internal::{Release, added_rules, as_released};
 use uwasa_core::keyring::{Key, Keyring};
 
 use super::decode::{folded, kind_word};
@@ -65,6 +64,11 @@ fn section(
     for (key, value) in object {
         let name = format!("{parent}{}", folded(key).collect::<String>());
         let place = format!("'{path}.{parent}{key}'");
+        if let Some(retired) = RETIRED.into_iter().find(|it| *it == name) {
+            // `settle` takes it out again, with a warning.
+            gossip.insert(retired, Value::Switch(true));
+            continue;
+        }
         match (&*name, value) {
             ("lifeguard", Json::Object(parts)) => {
                 section(path, "lifeguard.", parts, gossip, problems);
@@ -159,12 +163,6 @@ pub(super) fn apply(gossip: &Gossip, options: &mut Options, rules: &mut StateRul
         if let Some(setting) = Setting::named(name) {
             setting.put(*value, options, rules);
         }
-    }
-    if rules.selects_earlier_release() {
-        for rule in added_rules() {
-            *(rule.switch)(rules) &= gossip.contains_key(rule.name);
-        }
-        *rules = as_released(*rules, Release::unnamed());
     }
 }
 
@@ -266,6 +264,19 @@ mod tests {
         assert_eq!(made.probe_timeout, Options::wan().probe_timeout);
         let off = options(r#"{"gossip": {"lifeguard": false}}"#).lifeguard;
         assert!(!off.buddy && !off.local_health && !off.suspicion_shrink);
+    }
+
+    #[test]
+    fn retired_switches_are_ignored_with_a_warning() {
+        let text = r#"{"gossip": {"legacy_rules": true, "heal_in_turns": false}}"#;
+        assert!(*options(text).rules() == StateRules::default());
+        let mut config = config(text);
+        assert_eq!(
+            super::super::settle(&mut config),
+            RETIRED
+                .map(|it| format!("Warning: 'gossip.{it}' is retired and ignored: leave it out"))
+        );
+        assert!(config.gossip.is_empty());
     }
 
     #[test]

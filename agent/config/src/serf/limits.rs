@@ -1,5 +1,7 @@
 //! Deprecated keys, and the limits of durations.
 
+use uwasa_core::config::settings::RETIRED;
+
 use super::{Config, SECOND};
 use crate::go::duration;
 
@@ -20,6 +22,11 @@ pub fn settle(config: &mut Config) -> Vec<String> {
         if *value < SECOND {
             *value = SECOND;
             warnings.push(format!("Warning: '{name}' is too low. Setting to 1s"));
+        }
+    }
+    for name in RETIRED {
+        if config.gossip.remove(name).is_some() {
+            warnings.push(format!("Warning: 'gossip.{name}' is retired and ignored: leave it out"));
         }
     }
     if config.rejoin_after_leave && config.snapshot_path.is_empty() {

@@ -108,41 +108,6 @@ fn whoever_has_the_address_of_a_reaped_serf_is_not_joined() {
 }
 
 #[test]
-fn a_member_that_takes_turns_finds_both_of_its_serfs() {
-    if !has_peer() {
-        return;
-    }
-    let world = World::new(Wire::Encrypted);
-    let seeker = ours(
-        &world,
-        "middle",
-        r#"{"reconnect_interval": "200ms", "gossip": {"heal_in_turns": true}}"#,
-    );
-    // One name sorts before the seeker's and one after, so it has both turns.
-    let names = ["first", "third"];
-    let mut peers = names.map(|name| world.agent(Peer, name).joining(&seeker).start());
-    for name in names {
-        wait_for("a probe of the peer", || {
-            let said = seeker.told(&["rtt", name]);
-            if said.code == Some(0) { Ok(()) } else { Err(said) }
-        });
-    }
-    for (name, peer) in names.into_iter().zip(&mut peers) {
-        seeker.sees(name, "alive");
-        peer.halt();
-    }
-    for name in names {
-        seeker.sees(name, "failed");
-    }
-    for (name, peer) in names.into_iter().zip(&peers) {
-        let mut back = world.agent(Peer, name).at(peer.ip).start();
-        back.sees("middle", "alive");
-        back.halt();
-        seeker.sees(name, "failed");
-    }
-}
-
-#[test]
 fn a_flood_stays_within_the_lamport_window_of_serf() {
     if !has_peer() {
         return;

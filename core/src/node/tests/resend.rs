@@ -1,16 +1,15 @@
 //! User events and queries that were sent into a cut are sent again when the search gets its first answer.
 
-use super::reach::listening;
+use super::reach::listening_with;
 use super::*;
 use crate::command::QueryParams;
-use crate::config::rule_table::Release;
 use crate::trace::QueueKind;
 
 const RACK: usize = 5;
 
 /// Fifty nodes, of which the first five have just been cut off.
-fn cut_off(release: Release) -> Wire {
-    let mut wire = listening(release, 50);
+fn cut_off(has_ring_gossip: bool) -> Wire {
+    let mut wire = listening_with(|it| it.ring_gossip = has_ring_gossip, 50);
     wire.cut_at = RACK;
     wire.events.clear();
     wire
@@ -40,8 +39,8 @@ impl Wire {
 
 #[test]
 fn events_that_are_sent_at_the_moment_of_a_cut_reach_the_own_side_in_order() {
-    let complete = |release| {
-        let mut wire = cut_off(release);
+    let complete = |is_on| {
+        let mut wire = cut_off(is_on);
         wire.lose(|it| (0..3).for_each(|_| it.send_event("primary", 200, false)));
         wire.run(seconds(4));
         let ltimes = |node| {
@@ -50,13 +49,13 @@ fn events_that_are_sent_at_the_moment_of_a_cut_reach_the_own_side_in_order() {
         };
         (0..RACK).filter(|node| ltimes(*node).eq(1..=3)).count()
     };
-    assert_eq!(complete(Release::CURRENT), RACK);
-    assert!(complete(Release::V0_1_6) < RACK);
+    assert_eq!(complete(true), RACK);
+    assert!(complete(false) < RACK);
 }
 
 #[test]
 fn a_lost_query_is_sent_again_with_the_rest_of_its_timeout() {
-    let mut wire = cut_off(Release::CURRENT);
+    let mut wire = cut_off(true);
     let deadline = wire.now + seconds(20);
     wire.lose(|it| it.ask_within(seconds(20)));
     wire.run(seconds(10));
@@ -69,7 +68,7 @@ fn a_lost_query_is_sent_again_with_the_rest_of_its_timeout() {
 
 #[test]
 fn a_query_that_is_over_is_not_sent_again() {
-    let mut wire = cut_off(Release::CURRENT);
+    let mut wire = cut_off(true);
     wire.lose(|it| it.ask_within(seconds(1)));
     wire.run(seconds(10));
     assert!((1..RACK).all(|node| wire.query_deadlines(node).is_empty()));
@@ -78,7 +77,7 @@ fn a_query_that_is_over_is_not_sent_again() {
 #[test]
 fn nothing_from_before_a_join_is_sent_again() {
     let resent = |has_join| {
-        let mut wire = cut_off(Release::CURRENT);
+        let mut wire = cut_off(true);
         wire.send_event("reboot", 0, false);
         if has_join {
             wire.join(1, &[0]);
@@ -94,7 +93,7 @@ fn nothing_from_before_a_join_is_sent_again() {
 
 #[test]
 fn a_member_that_has_restarted_unnoticed_does_not_run_a_resent_query() {
-    let mut wire = cut_off(Release::CURRENT);
+    let mut wire = cut_off(true);
     // Its seed is behind the cut, so nobody sees it join.
     wire.lose(|it| {
         it.ask_within(seconds(20));

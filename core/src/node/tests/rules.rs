@@ -103,54 +103,6 @@ fn halves_that_have_reaped_each_other_merge() {
     }
 }
 
-/// A cluster of three, `cut` seconds after it was split and one of the two on the larger side crashed.
-fn two_alone(is_on: bool, cut: u64) -> Wire {
-    let options = Options { reconnect_timeout: seconds(120), ..Options::lan() };
-    let change = |rules: &mut StateRules| (rules.heal_in_turns, rules.legacy_rules) = (is_on, true);
-    let mut wire = quiet(config(options, change), 3);
-    wire.cut_at = 1;
-    wire.run(seconds(45));
-    wire.crash(2);
-    wire.run(seconds(cut));
-    wire
-}
-
-#[test]
-fn two_members_that_are_alone_never_both_spend_a_minute_on_the_dead_third() {
-    let slow = |is_on| {
-        let is_slow = |cut: &u64| {
-            let mut wire = two_alone(is_on, *cut);
-            wire.cut_at = 0;
-            wire.run(seconds(60));
-            wire.status(0, 1) != Some(MemberStatus::Alive)
-        };
-        (600..720).step_by(7).filter(is_slow).count()
-    };
-    assert_eq!(slow(true), 0);
-    assert!(slow(false) > 0);
-}
-
-#[test]
-fn a_member_that_takes_turns_makes_one_attempt_per_minute() {
-    let mut wire = two_alone(true, 600);
-    let before = wire.attempts();
-    wire.run(seconds(3_600));
-    assert_eq!(wire.attempts() - before, 2 * 60);
-}
-
-#[test]
-fn a_member_that_takes_turns_finds_either_peer_after_it_lost_its_state() {
-    for back in [0, 2] {
-        let mut wire = quiet(config(Options::lan(), |rules| rules.heal_in_turns = true), 3);
-        wire.crash(0);
-        wire.crash(2);
-        wire.run(seconds(600));
-        wire.start(back, 1);
-        wire.run(seconds(120));
-        assert_eq!(wire.status(back, 1), Some(MemberStatus::Alive), "n{back}");
-    }
-}
-
 #[test]
 fn a_merge_shortens_the_push_pull_period() {
     let mut wire = quiet(forgetful(true), 40);
@@ -225,9 +177,9 @@ fn events_that_wait_are_answered_when_the_node_leaves() {
 
 #[test]
 fn a_late_round_outlasts_a_blackout_of_the_sender_or_a_receiver() {
-    let reached = |is_legacy, nodes, sender| {
+    let reached = |nodes, sender| {
         let options = Options { push_pull_interval: Duration::ZERO, ..Options::lan() };
-        let mut wire = quiet(config(options, |rules| rules.legacy_rules = is_legacy), nodes);
+        let mut wire = quiet(options, nodes);
         wire.cut_at = 1;
         wire.command(
             sender,
@@ -239,8 +191,7 @@ fn a_late_round_outlasts_a_blackout_of_the_sender_or_a_receiver() {
         wire.reached(1)
     };
     for (nodes, sender) in [(3, 0), (3, 1), (8, 1), (20, 0), (20, 1)] {
-        assert_eq!(reached(false, nodes, sender), nodes, "from n{sender}");
-        assert!(reached(true, nodes, sender) < nodes, "{nodes} nodes, from n{sender}");
+        assert_eq!(reached(nodes, sender), nodes, "from n{sender}");
     }
 }
 

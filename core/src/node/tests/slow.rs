@@ -1,9 +1,8 @@
 //! Verified deaths on a slow network, and at a member with slower timers than the others.
 
 use super::attacks::encoded;
-use super::reach::listening;
+use super::reach::{listening, listening_with};
 use super::*;
-use crate::config::rule_table::{Release, as_released};
 use crate::msg::swim::{Dead, Suspect};
 use crate::wire::swim::{encode_dead, encode_suspect};
 
@@ -25,19 +24,19 @@ impl Wire {
 
 #[test]
 fn delay_alone_fails_no_live_member() {
-    let failures = |release| {
-        let mut wire = listening(release, 20);
+    let failures = |is_on| {
+        let mut wire = listening_with(|it| it.verify_deaths = is_on, 20);
         wire.delay_all(1_500);
         wire.run(seconds(60));
         (1..20).filter(|it| wire.heard(0, MemberEventKind::Failed, *it)).count()
     };
-    assert_eq!(failures(Release::CURRENT), 0);
-    assert!(failures(Release::V0_1_6) > 0);
+    assert_eq!(failures(true), 0);
+    assert!(failures(false) > 0);
 }
 
 #[test]
 fn late_acks_do_not_keep_a_crashed_member_alive() {
-    let mut wire = listening(Release::CURRENT, 10);
+    let mut wire = listening(10);
     wire.delay_all(900);
     wire.run(seconds(20));
     wire.crash(9);
@@ -46,7 +45,7 @@ fn late_acks_do_not_keep_a_crashed_member_alive() {
 
 #[test]
 fn repeated_dead_messages_do_not_postpone_a_verdict_while_acks_are_late() {
-    let mut wire = listening(Release::CURRENT, 3);
+    let mut wire = listening(3);
     wire.delay_all(3_000);
     wire.run(seconds(20));
     wire.crash(2);
@@ -63,7 +62,7 @@ fn repeated_dead_messages_do_not_postpone_a_verdict_while_acks_are_late() {
 #[test]
 fn one_burst_of_late_acks_does_not_delay_the_next_verdict() {
     let seconds_after = |delay| {
-        let mut wire = listening(Release::CURRENT, 3);
+        let mut wire = listening(3);
         // Each node begins one probe in this second.
         wire.datagram_delay = delay * MILLISECOND;
         wire.run(seconds(1));
@@ -79,7 +78,7 @@ fn one_burst_of_late_acks_does_not_delay_the_next_verdict() {
 #[test]
 fn prompt_acks_end_the_long_wait_after_a_slow_spell() {
     let seconds_after = |delay| {
-        let mut wire = listening(Release::CURRENT, 3);
+        let mut wire = listening(3);
         wire.delay_all(delay);
         wire.run(seconds(30));
         wire.delay_all(1);
@@ -94,7 +93,7 @@ fn prompt_acks_end_the_long_wait_after_a_slow_spell() {
 /// The delay keeps the health score above 0, which must not void the node's unanswered ping.
 #[test]
 fn a_dead_message_costs_no_second_ping_on_a_slow_network() {
-    let mut wire = listening(Release::CURRENT, 10);
+    let mut wire = listening(10);
     wire.delay_all(1_500);
     wire.run(seconds(30));
     wire.crash(9);
@@ -112,10 +111,9 @@ fn a_dead_message_costs_no_second_ping_on_a_slow_network() {
 }
 
 /// `n0` has the WAN profile, and the five others have that of a LAN.
-fn with_remote_member(release: Release) -> Wire {
-    let rules = as_released(StateRules::default(), release);
-    let mut wire = Wire::new(Config::from(Options::wan()).with_rules(rules), 1);
-    wire.config = Arc::new(traced(&Config::from(Options::lan()).with_rules(rules)));
+fn with_remote_member() -> Wire {
+    let mut wire = Wire::new(Options::wan(), 1);
+    wire.config = Arc::new(traced(&Config::from(Options::lan())));
     for node in 1..6 {
         wire.nodes.push(None);
         wire.start(node, 1);
@@ -127,19 +125,15 @@ fn with_remote_member(release: Release) -> Wire {
 
 #[test]
 fn a_member_with_slower_timers_follows_the_verdict_of_the_others() {
-    let lag = |release| {
-        let mut wire = with_remote_member(release);
-        wire.crash(5);
-        wire.seconds_until_failed(1, 5);
-        wire.seconds_until_failed(0, 5)
-    };
-    assert!(lag(Release::CURRENT) <= 7);
-    assert!(lag(Release::V0_1_6) > 20);
+    let mut wire = with_remote_member();
+    wire.crash(5);
+    wire.seconds_until_failed(1, 5);
+    assert!(wire.seconds_until_failed(0, 5) <= 7);
 }
 
 #[test]
 fn a_member_with_slower_timers_follows_no_false_verdict_if_one_of_its_pings_is_answered() {
-    let mut wire = with_remote_member(Release::CURRENT);
+    let mut wire = with_remote_member();
     let incarnation = wire.node(1).swim.own().incarnation;
     let dead = encoded(|out| encode_dead(&Dead { incarnation, node: "n1", from: "n2" }, out));
     wire.cut_at = 1;

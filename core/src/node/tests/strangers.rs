@@ -1,12 +1,10 @@
 //! A new host runs no old event although another new host has met it first, and a member still loses none by a join.
 
-use super::rules::config;
 use super::*;
-use crate::config::rule_table::{Release, as_released};
 
 /// The hosts `n0` and `n1`, and `new` further ones that have just started.
-fn hosts(release: Release, old_events: usize, new: usize) -> Wire {
-    let mut wire = cluster(config(Options::lan(), |it| *it = as_released(*it, release)), 2);
+fn hosts(old_events: usize, new: usize) -> Wire {
+    let mut wire = cluster(Options::lan(), 2);
     (0..old_events).for_each(|_| wire.send_event("reboot", 0, false));
     wire.run(seconds(3));
     for node in 2..2 + new {
@@ -37,7 +35,7 @@ fn new_hosts_that_meet_each_other_first_run_no_old_event() {
         &[(2, &[3, 4]), (2, &[0]), (3, &[4]), (3, &[1]), (4, &[0])],
     ];
     for joins in orders {
-        let mut wire = hosts(Release::CURRENT, 3, 3);
+        let mut wire = hosts(3, 3);
         wire.join_in_turn(joins);
         wire.send_event("deploy", 0, false);
         wire.run(seconds(120));
@@ -45,16 +43,13 @@ fn new_hosts_that_meet_each_other_first_run_no_old_event() {
             assert_eq!(wire.user_events(*node), 1, "n{node} in {joins:?}");
         }
     }
-    let mut wire = hosts(Release::V0_1_6, 3, 2);
-    wire.join_in_turn(orders[0]);
-    assert_eq!(wire.user_events(3), 3);
 }
 
 /// `n0` has joined nobody, and `n2` has joined it after `n1`.
 #[test]
 fn a_member_that_misses_the_first_event_of_its_cluster_gets_it_by_a_join() {
     for (cut_at, sender, node, seed) in [(1, 1, 0, 1), (1, 1, 0, 2), (2, 0, 2, 0), (2, 0, 2, 1)] {
-        let mut wire = hosts(Release::CURRENT, 0, 1);
+        let mut wire = hosts(0, 1);
         wire.join_in_turn(&[(2, &[0])]);
         wire.run(seconds(2));
         wire.cut_at = cut_at;
@@ -70,7 +65,7 @@ fn a_member_that_misses_the_first_event_of_its_cluster_gets_it_by_a_join() {
 
 #[test]
 fn a_member_that_has_missed_both_an_event_and_a_new_host_gets_the_event_by_a_join() {
-    let mut wire = hosts(Release::CURRENT, 1, 1);
+    let mut wire = hosts(1, 1);
     wire.cut_at = 1;
     wire.join_in_turn(&[(2, &[1])]);
     wire.command(
@@ -111,7 +106,7 @@ fn the_seed_of_hosts_that_start_together_is_no_stranger() {
 
 #[test]
 fn a_host_that_has_joined_unseen_does_not_make_the_first_event_history() {
-    let mut wire = hosts(Release::CURRENT, 0, 1);
+    let mut wire = hosts(0, 1);
     wire.cut_at = 1;
     wire.join_in_turn(&[(2, &[1])]);
     wire.miss_event(1, 1);
@@ -123,7 +118,7 @@ fn a_host_that_has_joined_unseen_does_not_make_the_first_event_history() {
 /// `n0` gets the intent of `n2` only by push/pull. `n1` then joins once more, so that `n2` is no later member than the seed.
 #[test]
 fn a_host_whose_join_was_missed_is_no_stranger_after_a_push_pull_without_events() {
-    let mut wire = hosts(Release::CURRENT, 0, 1);
+    let mut wire = hosts(0, 1);
     wire.cut_at = 1;
     wire.join_in_turn(&[(2, &[1]), (1, &[2])]);
     wire.run(seconds(2));
@@ -137,7 +132,7 @@ fn a_host_whose_join_was_missed_is_no_stranger_after_a_push_pull_without_events(
 /// `n2` has skipped the history, so its state has no events either. But its event clock shows that there are some.
 #[test]
 fn a_push_pull_with_a_host_that_has_skipped_the_history_introduces_nobody() {
-    let mut wire = hosts(Release::CURRENT, 3, 2);
+    let mut wire = hosts(3, 2);
     wire.join_in_turn(&[(3, &[2]), (2, &[0]), (2, &[3]), (3, &[0]), (3, &[1])]);
     wire.run(seconds(120));
     assert_eq!(wire.user_events(3), 0);
@@ -145,7 +140,7 @@ fn a_push_pull_with_a_host_that_has_skipped_the_history_introduces_nobody() {
 
 #[test]
 fn a_seed_that_has_replayed_the_history_does_not_pass_it_on_to_a_new_host() {
-    let mut wire = hosts(Release::CURRENT, 3, 2);
+    let mut wire = hosts(3, 2);
     wire.join_in_turn(&[(2, &[3])]);
     wire.command(2, Command::Join { seeds: vec![addr(0)], replay_events: true });
     wire.run(Duration::from_millis(500));
@@ -156,7 +151,7 @@ fn a_seed_that_has_replayed_the_history_does_not_pass_it_on_to_a_new_host() {
 
 #[test]
 fn an_event_that_two_new_hosts_share_does_not_open_the_history_of_their_next_seed() {
-    let mut wire = hosts(Release::CURRENT, 3, 2);
+    let mut wire = hosts(3, 2);
     wire.join_in_turn(&[(2, &[3])]);
     let event = Command::UserEvent { name: "up".into(), payload: Bytes::new(), coalesce: false };
     wire.command(2, event);
@@ -171,7 +166,7 @@ fn an_event_that_two_new_hosts_share_does_not_open_the_history_of_their_next_see
 fn a_first_seed_that_has_missed_an_event_does_not_open_the_history_of_the_next_seed() {
     let orders: [&[(usize, &[usize])]; 2] = [&[(3, &[2]), (3, &[1])], &[(3, &[2])]];
     for joins in orders {
-        let mut wire = hosts(Release::CURRENT, 0, 2);
+        let mut wire = hosts(0, 2);
         wire.miss_event(1, 1);
         wire.join_in_turn(joins);
         assert_eq!(wire.user_events(0), 0);
@@ -185,7 +180,7 @@ fn a_first_seed_that_has_missed_an_event_does_not_open_the_history_of_the_next_s
 #[test]
 fn a_member_that_joins_two_seeds_gets_a_missed_event_from_the_second() {
     for first in [1, 3] {
-        let mut wire = hosts(Release::CURRENT, 0, 2);
+        let mut wire = hosts(0, 2);
         wire.join_in_turn(&[(2, &[0])]);
         wire.run(seconds(2));
         wire.miss_event(2, 2);

@@ -6,7 +6,6 @@
 use core::net::SocketAddr;
 
 use super::UserEvents;
-use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::pool::{NodeId, Pool};
 use crate::serf::Serf;
@@ -17,7 +16,7 @@ use crate::wire::serf::State;
 impl Serf {
     /// A member gets its first record. `ltime` is the time of an intent about it that has arrived earlier, or 0.
     pub(in crate::serf) fn note_new_member(&mut self, id: NodeId, ltime: u64, cx: &SwimCx<'_>) {
-        if ltime == 0 && Correction::Strangers.holds(cx.config.rules()) {
+        if ltime == 0 && cx.config.rules().catch_up_events {
             self.catch_up.strangers.insert(id);
         } else {
             self.catch_up.strangers.remove(id);

@@ -3,8 +3,6 @@
 //! Serf dials once per `reconnect_interval`, and the kernel sends that SYN at least four times. Here each SYN is an attempt of its
 //! own, and they are evenly spaced, so the same packets find a repaired link sooner.
 
-use super::{MERGE_RETURNS, move_push_pull};
-use crate::config::rule_table::Correction;
 use crate::layer::SwimCx;
 use crate::pool::{NodeId, ring_position};
 use crate::serf::{Life, Serf};
@@ -25,15 +23,6 @@ impl Serf {
         cx: &mut SwimCx<'_>,
     ) {
         let (heal, period) = (self.heal.get_or_insert_default(), period(interval));
-        if cx.now.nanos_since(core::mem::replace(&mut heal.changed, cx.now)) > interval {
-            heal.returns = 0;
-        }
-        if failed.is_none() && !Correction::Merges.holds(cx.config.rules()) {
-            heal.returns += 1;
-            if heal.returns == MERGE_RETURNS {
-                move_push_pull(interval / 2, interval / 4, cx);
-            }
-        }
         heal.last_failed = failed.or(heal.last_failed);
         let is_rested = heal.ticks == 0 || cx.now.nanos_since(heal.fired) >= period;
         let next = if failed.is_some() && is_rested {
@@ -50,28 +39,19 @@ impl Serf {
         let (interval, is_over) =
             (duration_nanos(cx.config.reconnect_interval), self.absent_len() == 0);
         let Some(heal) = &mut self.heal else { return };
-        // The peer of the first push/pull may have missed the same member.
-        if heal.returns >= MERGE_RETURNS && cx.now.nanos_since(heal.changed) >= interval / 4 * 3 {
-            heal.returns = 0;
-            move_push_pull(interval / 8, interval / 4, cx);
-        }
-        if is_over && heal.returns < MERGE_RETURNS || self.life != Life::Alive {
+        if is_over || self.life != Life::Alive {
             self.heal = None;
             return;
         }
         heal.ticks += 1;
-        let (fresh, fired) = (heal.last_failed.take(), core::mem::replace(&mut heal.fired, cx.now));
-        let next_turn = self.turns(cx.now, swim, cx).into_iter().flatten().map(|(_, at)| at).min();
-        let tick = next_tick(cx.now, period(interval), self.reconnect_phase);
-        cx.timers.set(TimerKind::Reconnect, next_turn.unwrap_or(tick));
+        heal.fired = cx.now;
+        let fresh = heal.last_failed.take();
+        cx.timers
+            .set(TimerKind::Reconnect, next_tick(cx.now, period(interval), self.reconnect_phase));
         let (alive, fresh) =
             (swim.alive_len().max(1), fresh.filter(|it| self.absent_at(*it, swim, cx).is_some()));
-        let targets = match self.turns(fired, swim, cx) {
-            _ if fresh.is_some() && cx.rng.index(alive) < FIRST_SEEKERS => [fresh, None],
-            Some(turns) => turns.map(|(peer, at)| (at <= cx.now).then_some(peer)),
-            None => [self.next_target(alive, swim, cx), None],
-        };
-        for node in targets.into_iter().flatten() {
+        let target = fresh.filter(|_| cx.rng.index(alive) < FIRST_SEEKERS);
+        if let Some(node) = target.or_else(|| self.next_target(alive, swim, cx)) {
             self.seek(node, swim, cx);
         }
     }

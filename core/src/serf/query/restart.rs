@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{INTERNAL_PREFIX, Queries};
 use crate::config::Config;
-use crate::config::rule_table::Correction;
 use crate::msg::serf::{QUERY_FLAG_RESENT, QueryMessage};
 use crate::time::{Instant, duration_nanos};
 
@@ -50,8 +49,7 @@ impl Queries {
         };
         let window = duration_nanos(config.gossip_interval) * intervals;
         // A resent query can arrive after either window, and its sender may not have heard of the restart.
-        let is_resent =
-            query.flags & QUERY_FLAG_RESENT != 0 && Correction::ResentQueries.holds(config.rules());
+        let is_resent = query.flags & QUERY_FLAG_RESENT != 0;
         (is_resent || now.nanos_since(at) < window) && !query.name.starts_with(INTERNAL_PREFIX)
     }
 }

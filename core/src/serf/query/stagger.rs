@@ -51,7 +51,7 @@ impl Serf {
         swim: &Swim,
         cx: &SwimCx<'_>,
     ) -> Option<Instant> {
-        if !cx.config.rules().spreads_bursts() {
+        if !cx.config.rules().eager_gossip {
             return None;
         }
         let (stagger, members) = (&mut self.queries.stagger, swim.alive_len());

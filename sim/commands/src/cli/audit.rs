@@ -56,7 +56,7 @@ pub(super) struct AuditArgs {
     /// Seed of the first scenario
     #[arg(long, global = true, value_name = "S", default_value_t = 0)]
     seed: u32,
-    /// Change a value in every scenario: config.legacy_rules=true
+    /// Change a value in every scenario: config.eager_gossip=false
     #[arg(long = "set", global = true, value_name = "KEY=VALUE")]
     pub(super) sets: Vec<String>,
     /// Simulations to run in parallel; defaults to all cores. Does not affect the results

@@ -65,7 +65,7 @@ impl Invocation {
             return true;
         }
         let Ok(text) = self.program.library.read(file) else { return false };
-        let text = Capsule::parse(&text).map_or(text, |it| it.runnable_scenario());
+        let text = Capsule::parse(&text).map_or(text, |it| it.scenario);
         Spec::parse(&text, file, sets).is_ok_and(|it| it.has_servers())
     }
 }

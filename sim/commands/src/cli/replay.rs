@@ -14,9 +14,9 @@ use crate::program::Program;
 use crate::search::capsule::Capsule;
 use crate::search::swarm::trial::{REPLAY, Trial};
 
-/// What it means that a capsule with servers passes with another trace hash.
+/// What it means that a capsule passes with another trace hash.
 const OTHER_RUN: [&str; 2] = [
-    "any change to the agent or its driver changes a run with servers, so this alone does not show a fix:",
+    "a capsule runs under today's rules, and any change of them changes the run, so this alone does not show a fix:",
     "copy the scenario to a file, and try many seeds with sim run FILE --seeds 200",
 ];
 
@@ -128,7 +128,7 @@ fn replay_capsule(
         ));
         return Exit::Input;
     }
-    let spec = match Spec::parse(&capsule.runnable_scenario(), &args.file, &[]) {
+    let spec = match Spec::parse(&capsule.scenario, &args.file, &[]) {
         Ok(spec) => spec,
         Err(errors) => {
             console.error("the scenario in the capsule is invalid:");
@@ -154,7 +154,7 @@ fn replay_capsule(
         console.line(row(label, &text));
     }
     let is_other_run = capsule.hash.is_some() && capsule.hash != trial.hash();
-    if is_other_run && spec.has_servers() && trial.failure(&capsule.invariant).is_none() {
+    if is_other_run && trial.failure(&capsule.invariant).is_none() {
         console.line(row("note", OTHER_RUN[0]));
         console.line(row("", OTHER_RUN[1]));
     }

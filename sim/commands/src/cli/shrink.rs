@@ -64,7 +64,7 @@ pub(super) fn shrink(args: &ShrinkArgs, program: &Program, console: &mut Console
             return Exit::Input;
         }
     };
-    if let Ok(spec) = Spec::parse(&capsule.runnable_scenario(), &args.file, &[]) {
+    if let Ok(spec) = Spec::parse(&capsule.scenario, &args.file, &[]) {
         console.note_retired_keys(&spec);
     }
     let out = args.out.clone().unwrap_or_else(|| beside(&args.file));

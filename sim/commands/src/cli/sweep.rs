@@ -106,6 +106,9 @@ pub(super) fn sweep(args: &SweepArgs, program: &Program, console: &mut Console) 
             "no --grid: the scenario runs unchanged, as one point; add an axis such as --grid network.loss=0,0.1,0.25",
         );
     }
+    if let Some(note) = &plan.source.retired_keys_note {
+        console.error(note);
+    }
     if let Some(note) = plan.source.bytes_note.filter(|_| !args.quiet) {
         console.error(format!("in large worlds, {note}"));
     }

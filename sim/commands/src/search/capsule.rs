@@ -4,9 +4,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use thiserror::Error;
-use toml::{Table, Value};
-use uwasa_core::config::StateRules;
-use uwasa_core::internal::{Release, added_rules, corrected_by, later_rules};
+use toml::Value;
 use uwasa_sim_base::input::other_version;
 use uwasa_sim_scenario::{Nanos, Spec, format_duration};
 
@@ -35,7 +33,7 @@ pub struct Capsule {
     pub at: String,
     /// How, in words.
     pub text: String,
-    /// The scenario.
+    /// The scenario. It runs under today's rules, whichever release wrote it.
     pub scenario: String,
 }
 
@@ -103,14 +101,8 @@ impl Capsule {
             invariant: failure.invariant.clone(),
             at: format_duration(failure.at),
             text: failure.text.clone(),
-            scenario: with_later_rules(scenario, true),
+            scenario: scenario.into(),
         }
-    }
-
-    /// The scenario as it has to be run. A rule that the capsule does not name did not exist when it was written, and is off.
-    #[must_use]
-    pub fn runnable_scenario(&self) -> String {
-        with_later_rules(&self.scenario, false)
     }
 
     /// Whether a text claims to be a capsule and not a scenario.
@@ -180,52 +172,6 @@ impl Capsule {
     }
 }
 
-/// The scenario with each rule that is newer than the format, and that it does not name, in every gossip pool: with today's
-/// default, or else as it was before the rule existed.
-fn with_later_rules(scenario: &str, is_today: bool) -> String {
-    let Ok(written) = Document::parse(scenario) else { return scenario.into() };
-    let mut document = written.clone();
-    // The defaults of these depend on the scenario.
-    let spec = Spec::parse(scenario, Path::new("capsule.toml"), &[]).ok();
-    let samples_bytes = spec.as_ref().is_some_and(|it| it.root().samples_bytes());
-    let [own, of_wan] = spec.filter(|_| is_today).map_or([StateRules::serf(); 2], |it| {
-        [*it.datacenters[0].config.rules(), *it.root().config.rules()]
-    });
-    let set = |pool: &mut Table, mut rules: StateRules| {
-        let config = pool.entry("config").or_insert_with(|| Table::new().into()).as_table_mut();
-        let Some(config) = config else { return };
-        // `rules` is as new as the later rules.
-        if !config.contains_key("rules") {
-            for rule in later_rules() {
-                config.entry(rule.name).or_insert(is_today.into());
-            }
-        }
-        config.entry("legacy_rules").or_insert((!is_today).into());
-        for rule in added_rules() {
-            config.entry(rule.name).or_insert((*(rule.switch)(&mut rules)).into());
-        }
-        config
-            .entry("release")
-            .or_insert(corrected_by(&rules).unwrap_or(Release::NAMED[0].0).into());
-    };
-    set(&mut document.0, own);
-    let is_gossip = ["servers", "datacenter"].iter().all(|key| !document.0.contains_key(*key));
-    if let Some(config) = document.0.get_mut("config").and_then(Value::as_table_mut) {
-        if samples_bytes {
-            config.entry("exact_bytes").or_insert((!is_today).into());
-        }
-        config.extend(
-            (is_gossip && !config.contains_key("legacy_joins"))
-                .then(|| ("legacy_joins".into(), (!is_today).into())),
-        );
-    }
-    if document.0.contains_key("datacenter") {
-        let wan = document.0.entry("wan").or_insert_with(|| Table::new().into());
-        wan.as_table_mut().into_iter().for_each(|it| set(it, of_wan));
-    }
-    if document == written { scenario.into() } else { document.render() }
-}
-
 /// How large a scenario text is: hosts, `[[fault]]` blocks, and virtual time; `None`: the parser refuses it.
 #[must_use]
 pub fn size(text: &str) -> Option<(usize, usize, Nanos)> {
@@ -252,34 +198,6 @@ mod tests {
             assert!(Capsule::is_one(&capsule.render()));
             assert_eq!(Capsule::parse(&capsule.render()), Ok(capsule));
         }
-    }
-
-    #[test]
-    fn a_capsule_runs_with_the_rules_of_the_build_that_wrote_it() {
-        let is_legacy = |capsule: &Capsule| {
-            let text = capsule.runnable_scenario();
-            let scenario = Spec::parse(&text, Path::new("capsule.toml"), &[])
-                .map(|it| it.root().scenario.clone());
-            scenario.expect("a scenario").config.rules().legacy_rules
-        };
-        for config in
-            ["heal_partitions = true", "rules = \"uwasa\"", "rules = \"serf\", eager_gossip = true"]
-        {
-            let scenario = format!(
-                "title = \"T\"\nnodes = 3\nduration = \"1s\"\nstart = \"warm\"\nconfig = {{ {config} }}\n"
-            );
-            let today = capsule(&scenario);
-            assert!(!is_legacy(&today), "{config}");
-            assert!(is_legacy(&Capsule { scenario, ..today }), "{config}");
-        }
-    }
-
-    #[test]
-    fn a_capsule_that_does_not_name_the_setting_has_exact_bytes() {
-        let samples = |it: &Capsule| Spec::of(&it.runnable_scenario()).root().samples_bytes();
-        let scenario = "title = 'T'\nnodes = 200\nduration = '1s'";
-        assert!(samples(&capsule(scenario)));
-        assert!(!samples(&Capsule { scenario: scenario.into(), ..capsule(scenario) }));
     }
 
     #[test]

@@ -200,7 +200,6 @@ fn looks_foreign(one: NodeIndex, other: NodeIndex, world: WorldView<'_>) -> bool
             .member(NodeId(other), world.pool)
             .is_none_or(|it| it.profile.vsn == Vsn::default())
         && rules(one).heal_partitions
-        && !rules(one).legacy_rules
         && rules(other) != StateRules::serf()
 }
 

@@ -117,7 +117,6 @@ impl Phase {
                     && it.refute_unheard_leaves
                     && it.dead_names_move
                     && it.name_conflict_looks
-                    && !it.legacy_rules
             }),
             applied_since: Map::default(),
             merged_at: Map::default(),

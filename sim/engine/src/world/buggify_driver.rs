@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use uwasa_core::internal::{self, Release};
+use uwasa_core::internal;
 use uwasa_core::io::Cx;
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
@@ -47,8 +47,6 @@ impl World<'_> {
         let (mut bytes, kind, len) = ([0; 32], driver.rng.index(8), driver.rng.index(33));
         driver.rng.fill(&mut bytes);
         let to = scenario.protocol_name(other);
-        // The capsules of earlier releases must replay as they ran.
-        let has_transfers = internal::are_since(scenario.config.rules(), Release::V0_1_6);
         let state = self.nodes[node as usize].as_mut();
         let Some(state) = state.filter(|_| self.fabric.presence(node).takes_input()) else {
             return;
@@ -62,7 +60,7 @@ impl World<'_> {
                 state.renew_nonces(bytes);
                 self.observers.emit_io(node, Io::NoncesRenewed, view!(self));
             }
-            (6, _) if self.guest.is_none() && has_transfers => {
+            (6, _) if self.guest.is_none() && !scenario.config.rules().is_serf() => {
                 self.send_messages(node, to, bytes, len);
             }
             _ => {}
@@ -95,7 +93,6 @@ impl World<'_> {
         };
         if target.0 < self.scenario.members_len()
             && self.fabric.topology.is_blocked(node, target.0)
-            && !self.scenario.config.rules().legacy_rules
             && self.buggifies_driver(10)
         {
             self.call(node, Call::PingUnsent);

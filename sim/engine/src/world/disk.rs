@@ -35,9 +35,9 @@ impl Disk {
     }
 
     /// Adds the line that such a process wrote when it first joined.
-    pub(super) fn add_event_clock(&mut self, owner: Option<&str>) {
+    pub(super) fn add_event_clock(&mut self, owner: &str) {
         Record::EventClock(0).write(&mut self.file);
-        owner.into_iter().for_each(|it| write_claim(it, &mut self.file));
+        write_claim(owner, &mut self.file);
         self.synced = self.file.len();
     }
 

@@ -1,13 +1,12 @@
 //! Drives the joins of each process. The agents' own state machines decide: [`JoinLoop`] for `serf`, [`PoolJoins`] for `consul`.
 
-mod legacy;
+mod any_seed;
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use uwasa_consul_types::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_core::command::Command;
-use uwasa_core::config::StateRules;
 use uwasa_core::io::{Cx, OpId};
 use uwasa_core::pool::NodeId;
 use uwasa_core::retry::{JoinLoop, JoinRetry, Step};
@@ -21,7 +20,7 @@ use super::workload::{Operation, OperationKind};
 use crate::fact::{Arrived, Fact};
 use crate::net::{EngineEvent, Power};
 use crate::observer::{Io, JoinStep};
-use legacy::{AnySeed, LegacyJoins};
+use any_seed::AnySeed;
 
 /// A node that restarts in a world without a start plan joins this many nodes of those that are up.
 const REJOIN_LIMIT: u32 = 3;
@@ -40,7 +39,6 @@ pub(crate) struct Joiner {
 enum Policy {
     Serf(JoinLoop),
     Consul(PoolJoins),
-    Legacy(LegacyJoins),
 }
 
 impl World<'_> {
@@ -57,8 +55,8 @@ impl World<'_> {
             return;
         }
         // After a warm start no seeds are configured, so the snapshot comes first.
-        let waits = remembers && (self.legacy_joins || matches!(self.scenario.start, Start::Warm));
-        self.hosts[node as usize].joiner = self.new_joiner(node, waits);
+        let waits = remembers && matches!(self.scenario.start, Start::Warm);
+        self.hosts[node as usize].joiner = self.new_joiner(node);
         let (retry, life) = (self.retry_pause(), self.fabric.presence(node).life);
         if !waits {
             self.plan_join(node);
@@ -97,7 +95,7 @@ impl World<'_> {
             return;
         };
         let is_due = match self.hosts[node as usize].joiner {
-            Some(_) => self.legacy_joins || self.is_alone(node),
+            Some(_) => self.is_alone(node),
             None => !(0..self.scenario.members_len()).map(NodeId).any(|id| {
                 id != state.id()
                     && state.member_state(id).is_some_and(|it| it <= MemberState::Suspect)
@@ -128,7 +126,6 @@ impl World<'_> {
         joiner.any_seed.on_step(now, is_answered);
         let (step, has_joined) = match &mut joiner.policy {
             Policy::Serf(it) => (it.next(now, is_alone, is_answered), it.has_joined()),
-            Policy::Legacy(it) => (it.next(now, is_alone, is_answered), it.has_joined),
             Policy::Consul(it) => {
                 let elapsed = now - joiner.started;
                 (it.next(JoinStatus { elapsed, is_alone, contact, is_answered }), it.has_joined())
@@ -260,20 +257,17 @@ impl World<'_> {
         self.application.is_some() || self.changed_views.is_some()
     }
 
-    fn new_joiner(&self, node: NodeIndex, is_restored: bool) -> Option<Box<Joiner>> {
+    fn new_joiner(&self, node: NodeIndex) -> Option<Box<Joiner>> {
         let rules = self.scenario.config.rules_of(&self.scenario.nodes[node as usize].name);
         let interval = Duration::from_nanos(self.retry_pause());
-        let retry = JoinRetry::new(interval, 0);
         let policy = if self.runs_consul() {
             let is_wan = self.application.is_none();
             Policy::Consul(PoolJoins::new(JoinSchedule::new(interval, 0), is_wan, false))
-        } else if self.legacy_joins {
-            Policy::Legacy(LegacyJoins::new(retry, is_restored, self.joins_any_seed))
         } else {
-            Policy::Serf(JoinLoop::new(retry, false))
+            Policy::Serf(JoinLoop::new(JoinRetry::new(interval, 0), false))
         };
-        let has_seeds = !self.legacy_joins && matches!(self.scenario.start, Start::Cold { .. });
-        let is_uwasa = rules.heal_partitions || has_seeds && rules != StateRules::serf();
+        let has_seeds = matches!(self.scenario.start, Start::Cold { .. });
+        let is_uwasa = rules.heal_partitions || has_seeds && !rules.is_serf();
         (is_uwasa && !interval.is_zero()).then(|| {
             Box::new(Joiner { policy, started: self.local_now(node), any_seed: AnySeed::default() })
         })

@@ -99,7 +99,6 @@ pub struct Setup<'a> {
     pub servers: Option<Arc<Servers>>,
     pub variants: Variants,
     pub joins_any_seed: bool,
-    pub legacy_joins: bool,
     pub buggify: bool,
     pub buggify_driver: bool,
     /// The hosts that boot later than the start plan says, with their times.
@@ -116,14 +115,13 @@ impl<'a> Setup<'a> {
         key[..8].copy_from_slice(&seed.to_le_bytes());
         key[8] ^= salt;
         let (servers, variants) = (datacenter.servers.clone(), datacenter.fault_variants.clone());
-        let Datacenter { joins_any_seed, legacy_joins, buggify, .. } = *datacenter;
+        let Datacenter { joins_any_seed, buggify, .. } = *datacenter;
         let arrivals = datacenter.arrivals.clone();
         Self {
             scenario: datacenter,
             servers,
             variants,
             joins_any_seed,
-            legacy_joins,
             buggify,
             buggify_driver: datacenter.buggify_driver,
             arrivals,
@@ -159,9 +157,8 @@ pub struct World<'a> {
     pub(crate) member_events: u64,
     queries: Queries,
     variants: Variants,
-    /// Agents join their seeds again without asking who is there: by `legacy_rules`, or as a planted bug.
+    /// The planted bug `retired_seed_reused`: agents join their seeds again without asking who is there.
     joins_any_seed: bool,
-    legacy_joins: bool,
     script: Script,
     pub(crate) fault_rng: Rng,
     pub(crate) workload_rng: Rng,
@@ -206,9 +203,7 @@ impl<'a> World<'a> {
         application: Option<Box<dyn HostSoftware>>,
         observers: Observers<'a>,
     ) -> Self {
-        let Setup {
-            scenario, servers, variants, joins_any_seed, legacy_joins, buggify, key, ..
-        } = setup;
+        let Setup { scenario, servers, variants, joins_any_seed, buggify, key, .. } = setup;
         let mut pool = Pool::new(Rng::from_seed_stream(key, 0).next_u64());
         // Interned in order, so that a node's id is its index.
         for spec in scenario.members() {
@@ -233,8 +228,7 @@ impl<'a> World<'a> {
             member_events: 0,
             queries: Queries::default(),
             variants,
-            joins_any_seed: joins_any_seed || scenario.config.rules().legacy_rules,
-            legacy_joins,
+            joins_any_seed,
             script: setup.script,
             fault_rng: Rng::from_seed_stream(key, FAULT_STREAM),
             workload_rng: Rng::from_seed_stream(key, WORKLOAD_STREAM),

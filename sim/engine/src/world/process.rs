@@ -6,7 +6,7 @@ use std::sync::Arc;
 use uwasa_core::config::StateRules;
 use uwasa_core::config::{Config, Identity, Options};
 use uwasa_core::event::ShutDownReason;
-use uwasa_core::internal::{Correction, Past, recall, with_replay};
+use uwasa_core::internal::{Past, recall, with_replay};
 use uwasa_core::io::Cx;
 use uwasa_core::node::{Node, WarmView};
 use uwasa_core::rng::Rng;
@@ -76,9 +76,7 @@ impl World<'_> {
             let members = present.iter().map(|it| &self.scenario.nodes[*it as usize]);
             disk.fill(members.map(|spec| (spec.name.as_str(), spec.advertise)));
             if rules.catch_up_events {
-                disk.add_event_clock(
-                    Correction::OwnEvents.holds(&rules).then(|| self.scenario.protocol_name(node)),
-                );
+                disk.add_event_clock(self.scenario.protocol_name(node));
             }
         }
         self.open_disk(node);

@@ -14,7 +14,9 @@ const CLUSTER: &str =
     "nodes = { count = 8, name = \"host{n}\" }\nduration = \"60s\"\nstart = \"warm\"\n";
 
 fn without_later_rules() -> Vec<String> {
-    uwasa_core::internal::later_rules().map(|rule| format!("config.{}=false", rule.name)).collect()
+    // The first five rules change neither gossip nor verdicts.
+    let later = uwasa_core::internal::RULES.iter().skip(5);
+    later.map(|(name, _)| format!("config.{name}=false")).collect()
 }
 
 fn recorded(text: &str, limit: usize) -> Document {

@@ -113,7 +113,7 @@ pub fn shrink_until(
     progress: &mut dyn FnMut(Step),
 ) -> Result<Capsule, ShrinkError> {
     let plugin = program.plugin;
-    let document = Document::parse(&capsule.runnable_scenario()).map_err(ShrinkError::Scenario)?;
+    let document = Document::parse(&capsule.scenario).map_err(ShrinkError::Scenario)?;
     let invariant = capsule.invariant.as_str();
     let broken = |text: &str| {
         run_text(text, plugin, capsule.seed, invariant)

@@ -9,20 +9,18 @@ use super::{Bounds, generate_any, generate_federation};
 
 /// The pages whose tables list the keys of scenarios. They have the commands of both agents, and the settings of `consul` that
 /// a simulation can tell apart.
-const PAGES: [&str; 6] = [
+const PAGES: [&str; 5] = [
     include_str!("../../../../../docs/sim/scenario-file.md"),
     include_str!("../../../../../docs/sim/clusters.md"),
     include_str!("../../../../../docs/sim/acls.md"),
     include_str!("../../../../../docs/sim/federation.md"),
     include_str!("../../../../../docs/sim/api-clients.md"),
-    include_str!("../../../../../docs/compatibility/earlier-releases.md"),
 ];
 
-const NOT_DRAWN: [(&str, &[&str]); 11] = [
+const NOT_DRAWN: [(&str, &[&str]); 10] = [
     ("they change only the report", &["seeds", "compare_with_serf", "series_bucket"]),
     ("it switches checkers off", &["unchecked"]),
     ("each seed of the swarm draws a whole scenario of its own", &["draw_per_seed"]),
-    ("they repeat the runs of earlier releases", &["legacy_joins", "release"]),
     ("a correct cluster fails under it", &["strict"]),
     ("it saves time in large runs by skipping work", &["share_answers"]),
     ("its worlds are too small to sample bytes", &["exact_bytes"]),

@@ -60,18 +60,13 @@ const OF_GOSSIP: [Knob; 35] = [
     ("refute_unheard_leaves", 8, Switch(false)),
     ("leaves_at_once", 8, Switch(false)),
     ("ordered_events", 8, Switch(false)),
-    ("heal_in_turns", 12, Switch(true)),
-    ("legacy_rules", 6, Switch(true)),
-];
-
-/// Drawn last, so that the other settings of a seed stay.
-const ADDED_RULES: [Knob; 5] = [
-    ("catch_up_events", 8, Switch(false)),
-    ("skip_old_queries", 8, Switch(false)),
-    ("bypass_backlog", 8, Switch(false)),
     ("pace_leaves", 8, Switch(false)),
     ("compare_seed_lists", 8, Switch(false)),
 ];
+
+/// Drawn last, so that the other settings of a seed stay.
+const ADDED_RULES: [Knob; 2] =
+    [("catch_up_events", 8, Switch(false)), ("skip_old_queries", 8, Switch(false))];
 
 const OF_COLD_START: [Knob; 2] =
     [("start.join_after", 20, Millis(0, 3_000)), ("start.discover_limit", 20, Number(1, 3))];
@@ -138,9 +133,8 @@ pub(super) fn draw_for_gossip(
             config.extend(table([(period, long), (silence, short)]));
         }
     }
-    // The rule applies only to three members.
-    if dice.percent(50) && shape.nodes == 3 {
-        config.insert("heal_in_turns".into(), true.into());
+    if dice.percent(8) {
+        config.insert("bypass_backlog".into(), false.into());
     }
     let is_plain_sent = dice.percent(50);
     if dice.percent(15) && !shape.keys.is_empty() {

@@ -85,6 +85,7 @@ pub struct PlanSource {
     /// What the largest world is sure to need.
     pub(crate) least_bytes: u64,
     pub(crate) bytes_note: Option<&'static str>,
+    pub(crate) retired_keys_note: Option<String>,
     pub(super) plugin: Option<&'static dyn Plugin>,
 }
 
@@ -215,6 +216,7 @@ impl Plan {
             source: PlanSource {
                 least_bytes: checked.least_bytes,
                 bytes_note: checked.bytes_note,
+                retired_keys_note: checked.retired_keys_note,
                 order,
                 text,
                 plugin: program.plugin,
@@ -279,6 +281,7 @@ struct Checked {
     largest: (u64, usize),
     least_bytes: u64,
     bytes_note: Option<&'static str>,
+    retired_keys_note: Option<String>,
     durations: Vec<Nanos>,
     /// Each message once, in order, with the first point that has it and how many have it.
     refused: Vec<(Message, Point, usize)>,
@@ -312,6 +315,7 @@ impl Checked {
             self.hasher.update(format!("{} {bounds:?}\n", it.name).as_bytes());
         }
         self.bytes_note = self.bytes_note.or(spec.root().bytes_note());
+        self.retired_keys_note = self.retired_keys_note.take().or_else(|| spec.retired_keys_note());
         self.least_bytes = self.least_bytes.max(least_bytes(spec));
         let Footprint { bytes, nodes } = Footprint::of(spec);
         self.largest = self.largest.max((bytes, nodes));

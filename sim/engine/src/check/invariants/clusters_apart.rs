@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use uwasa_core::command::{Command, Reply};
-use uwasa_core::internal::Correction;
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
@@ -72,18 +71,18 @@ impl Checker {
                 stage.scene.nodes[taker as usize].as_ref().is_some_and(|it| it.members_len() == 1);
             let is_new =
                 stage.scene.fabric.topology.addr(owner) != scenario.nodes[owner as usize].addr;
-            let trusts_all = rules.legacy_rules || node.members_len() == 1;
+            let trusts_all = node.members_len() == 1;
             // A host that is given the seeds of this cluster is the seed's replacement, unless the only seed has left.
             let is_replacement = rules.compare_seed_lists
                 && (seeds.len() > 1 || node.member_status(NodeId(owner)) != Some(MemberStatus::Left))
                 && scenario.workload.iter().any(|it| {
                     matches!(&it.kind, WorkKind::Join { nodes, seeds: own } if nodes.contains(&taker) && own == seeds)
                 });
-            let follows = node.alive_len() <= 1 || !Correction::NewSeeds.holds(&rules);
+            let follows = node.alive_len() <= 1;
             seeds.contains(&owner)
                 && (trusts_all
                     || is_replacement
-                    || is_new && (is_fresh && follows || !Correction::SeedEvidence.holds(&rules))
+                    || is_new && (is_fresh && follows || rules.is_serf())
                     || is_fresh && is_failed(NodeId(owner)))
         };
         self.holders.iter().any(is_target) || self.takers.iter().any(is_trusted_seed)

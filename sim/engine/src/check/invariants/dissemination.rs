@@ -16,7 +16,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::Event;
-use uwasa_core::internal::Correction;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{EventPath, MemberStatus, Trace};
@@ -252,7 +251,7 @@ impl Checker {
             let rules = stage.scene.scenario.config.rules_of(stage.host(host));
             let is_joining = self.joins.range((host, 0)..=(host, u64::MAX)).next().is_some();
             let may_be_added = is_joining || self.floors.get(&host).is_some_and(|it| ltime < *it);
-            if Correction::AddedEvents.holds(&rules) && !may_be_added {
+            if rules.ordered_events && !may_be_added {
                 return;
             }
             let first = |ltime| (ltime, Box::default(), Bytes::new());
@@ -511,12 +510,12 @@ impl GossipChecker for Checker {
     }
 }
 
-/// Under Serf's rules, and those of earlier releases, any join skips what a member has missed.
+/// Without `catch_up_events`, any join skips what a member has missed.
 fn keeps_promise(host: NodeIndex, stage: Stage<'_>) -> bool {
-    Correction::OwnEvents.holds(&stage.scene.scenario.config.rules_of(stage.host(host)))
+    stage.scene.scenario.config.rules_of(stage.host(host)).catch_up_events
 }
 
-pub(super) fn is_coalescing(stage: Stage<'_>) -> bool {
+fn is_coalescing(stage: Stage<'_>) -> bool {
     let config = &stage.scene.scenario.config;
     !config.user_coalesce_period.is_zero() && !config.user_quiescent_period.is_zero()
 }

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use uwasa_core::collections::Order as _;
 use uwasa_core::config::Config;
 use uwasa_core::event::UserEvent;
-use uwasa_core::internal::Correction;
 use uwasa_core::msg::serf::{QUERY_FLAG_RESENT, QueryMessage, UserEventMessage};
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::duration_nanos;
@@ -106,8 +105,7 @@ impl Arrival {
         [host, name]: [&str; 2],
         config: &Config,
     ) -> Self {
-        let is_foreign =
-            Correction::OwnEvents.holds(&config.rules_of(host)) && !saved.is_claimed_by(name);
+        let is_foreign = config.rules_of(host).catch_up_events && !saved.is_claimed_by(name);
         let knows_events = config.snapshot && saved.has_event_clock && !is_foreign;
         Self {
             knows_events,
@@ -131,8 +129,7 @@ impl Process {
     pub(super) fn is_old_query(&self, query: &QueryMessage<'_>, step: &Step<'_>) -> bool {
         let intervals =
             self.arrival.first_query.map_or(8, |first| if query.ltime < first { 32 } else { 0 });
-        let is_resent =
-            query.flags & QUERY_FLAG_RESENT != 0 && Correction::ResentQueries.holds(&step.rules);
+        let is_resent = query.flags & QUERY_FLAG_RESENT != 0;
         let window = intervals * duration_nanos(step.config.gossip_interval);
         step.rules.skip_old_queries
             && !self.arrival.knows_queries
@@ -148,30 +145,30 @@ impl Process {
     ) -> Verdict<OldEvents> {
         let (is_asked, concerns_join) =
             (self.commands.has_join(true), is_join || self.events.is_newcomer());
+        let skips_if = |holds| if holds { OldEvents::Skipped } else { OldEvents::Delivered };
+        if !step.rules.catch_up_events {
+            return Ok(skips_if(is_asked && concerns_join));
+        }
         let me = step.name(self.me);
-        let is_corrected = Correction::History.holds(&step.rules);
         let names = || state.status_ltimes().flatten().map(|it| it.0);
         let is_member = || {
             let is_known = |name| self.record(name, step).is_some_and(|it| it.1 != Left);
             let is_left = |name| state.left_members().flatten().any(|it| it == name);
-            names().any(|it| (it == me || is_corrected && is_known(it)) && !is_left(it))
+            names().any(|it| (it == me || is_known(it)) && !is_left(it))
         };
-        let skips_if = |holds| if holds { OldEvents::Skipped } else { OldEvents::Delivered };
-        let plain = if !Correction::OwnEvents.holds(&step.rules) {
-            skips_if(is_asked && concerns_join)
-        } else if self.arrival.is_new()
+        let plain = if self.arrival.is_new()
             || self.arrival.before_leave.is_some_and(|it| it < state.clocks.event)
-                && !(is_corrected && self.events.has_all_at(1, state))
+                && !self.events.has_all_at(1, state)
         {
             let is_unasked = !self.commands.has_join(false) && !self.driver.replays;
             let has_history = names().count() > 1 || self.arrival.is_sought;
-            if is_corrected && is_unasked && !self.arrival.has_own_snapshot && has_history {
+            if is_unasked && !self.arrival.has_own_snapshot && has_history {
                 let is_back = self.arrival.is_new()
                     && self.arrival.is_sought
                     && state.left_members().flatten().any(|it| it == me);
                 if is_back { OldEvents::Skipped } else { OldEvents::Withheld }
             } else {
-                skips_if(is_asked || is_unasked && !is_corrected)
+                skips_if(is_asked)
             }
         } else if is_asked && is_join && (self.commands.has_first_join() || !is_member()) {
             OldEvents::Skipped
@@ -181,10 +178,10 @@ impl Process {
             OldEvents::Delivered
         };
         let first = if self.arrival.is_new() { self.events.floor } else { self.events.clock };
-        if !step.rules.catch_up_events || !(concerns_join || self.arrival.is_new()) {
+        if !concerns_join && !self.arrival.is_new() {
             return Ok(plain);
         }
-        let has_left = is_corrected && state.left_members().flatten().any(|it| it == me);
+        let has_left = state.left_members().flatten().any(|it| it == me);
         let lists =
             |is_it: &dyn Fn(&str) -> bool| names().any(|it| !(has_left && it == me) && is_it(it));
         let has_absent = lists(&|name| step.pool.find(name).is_some_and(|id| self.is_absent(id)));
@@ -233,7 +230,7 @@ impl Process {
     pub(super) fn note_sender(&mut self, dialed: Option<SocketAddr>, step: &Step<'_>) {
         let own = self.own().addr();
         let may_be_own = self.arrival.is_new()
-            && Correction::History.holds(&step.rules)
+            && step.rules.catch_up_events
             && dialed.map_or(self.streams.is_open_to(own), |it| it == own)
             && self.has_peers();
         self.arrival.dialed = dialed;

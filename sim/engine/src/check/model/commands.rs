@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::UserEvent;
-use uwasa_core::internal::Correction;
 use uwasa_core::pool::Profile;
 use uwasa_core::tags::Tags;
 use uwasa_core::time::{MILLISECOND, duration_nanos};
@@ -239,7 +238,7 @@ impl Process {
             self.commands.checks.insert(op, check);
             return Ok(());
         }
-        let skips_none = self.arrival.is_member() && Correction::History.holds(&step.rules);
+        let skips_none = self.arrival.is_member() && step.rules.catch_up_events;
         let replay_events = self.driver.replays || skips_none;
         self.on_command(op, Command::Join { seeds: check.trusted, replay_events }, step)
     }

@@ -228,8 +228,7 @@ impl Process {
         let window = (config.event_buffer as usize).min(queue_depth(config));
         let is_flood = events.waited_at.is_some_and(|at| step.now <= at + FLOOD_PAUSE);
         let may_wait = !events.waiting.is_empty()
-            || queues.has_events()
-                && (is_flood || step.rules.legacy_rules || events.sent.len() >= window);
+            || queues.has_events() && (is_flood || events.sent.len() >= window);
         ensure!(
             is_done || step.rules.pace_events && may_wait,
             "holds back the event {:?}, although its burst fits `event_buffer`",
@@ -251,7 +250,6 @@ impl Process {
 
     fn is_paced(&self, step: &Step<'_>) -> bool {
         step.rules.pace_events
-            && !step.rules.legacy_rules
             && self.has_peers()
             && self.commands.is_alive()
             && step.config.gossip_nodes > 0

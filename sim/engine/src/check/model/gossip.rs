@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use uwasa_core::config::Config;
-use uwasa_core::internal::Correction;
 use uwasa_core::msg::serf::{QueryMessage, SerfMessageType, UserEventMessage};
 use uwasa_core::msg::swim::MessageType;
 use uwasa_core::pool::NodeId;
@@ -201,7 +200,7 @@ impl Queues {
                 Some(((it.queue, it.sent), message.len()))
             })
             .collect();
-        let is_fair = Correction::FairQueues.holds(&step.rules);
+        let is_fair = !step.rules.is_serf();
         // A queue also had the room that those after it have taken.
         let bytes = self.bytes_taken(datagram);
         let left = [0, 1].map(|queue| {
@@ -258,7 +257,7 @@ impl Queues {
                     step,
                 )
             };
-            if !Correction::FairQueues.holds(&step.rules) {
+            if step.rules.is_serf() {
                 check((1 << queue) - 1)?;
                 continue;
             }
@@ -329,11 +328,7 @@ impl Queues {
 
 /// How many of `limit` transmissions wait for the late round.
 fn late(limit: u32, step: &Step<'_>) -> u32 {
-    if step.rules.eager_gossip && !step.rules.legacy_rules {
-        step.config.gossip_nodes.min(limit / 4)
-    } else {
-        0
-    }
+    if step.rules.eager_gossip { step.config.gossip_nodes.min(limit / 4) } else { 0 }
 }
 
 /// How many messages a queue of Serf holds at least.
@@ -407,7 +402,7 @@ impl Process {
     fn sees_loss(&self, step: &Step<'_>) -> bool {
         let is_silent =
             |it: &Row| matches!(it.state, Some(MemberState::Suspect | MemberState::Dead));
-        Correction::RepeatsUnderLoss.holds(&step.rules)
+        step.rules.eager_gossip
             && (step.now < self.queues.lossy_until
                 || self.reach.is_cut_off()
                 || self.table.count(is_silent) >= (self.table.len() / 32).max(8))
@@ -446,7 +441,7 @@ impl Process {
         for datagram in &step.outputs.datagrams {
             let is_gossip = datagram.explained == 0;
             self.queues.update_limits();
-            if Correction::FairQueues.holds(&step.rules) {
+            if !step.rules.is_serf() {
                 self.queues.begin_packet(is_of_round, step);
                 self.queues.check_fairness(datagram, step)?;
             }

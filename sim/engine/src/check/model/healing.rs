@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::StateRules;
-use uwasa_core::internal::Correction;
 use uwasa_core::msg::swim::Ping;
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
@@ -108,9 +107,8 @@ impl Process {
         if !step.rules.compare_seed_lists {
             return;
         }
-        self.healing.has_joined_other |= !is_check
-            && Correction::SeedEvidence.holds(&step.rules)
-            && seeds.iter().any(|it| *it != self.own().addr());
+        self.healing.has_joined_other |=
+            !is_check && !step.rules.is_serf() && seeds.iter().any(|it| *it != self.own().addr());
         if is_check {
             self.healing.last_list = seeds.to_vec();
             let failed = self.table.iter().filter(|it| it.status == Some(Failed)).map(Row::addr);
@@ -165,7 +163,7 @@ impl Process {
                     && (it.member.is_some()
                         || it.new_until == 0
                         || self.is_fresh()
-                        || !Correction::SeedEvidence.holds(&step.rules))
+                        || step.rules.is_serf())
             });
         let knows_name = row.is_some() || self.restart.addr_of(name).is_some();
         let flags = u8::from(knows_caller) * KNOWS_CALLER
@@ -243,7 +241,7 @@ impl Process {
         let (is_failed, is_live) =
             (self.status(member) == Some(Failed), self.status(peer) == Some(Alive));
         let is_same = member.is_some() && peer == member;
-        let is_strict = Correction::SeedEvidence.holds(&step.rules);
+        let is_strict = !step.rules.is_serf();
         let has_seed = self.healing.seeds.values().any(|it| self.status(it.member) == Some(Alive));
         let has_moved = !is_strict || !has_seed && self.status(peer) == Some(Failed);
         let is_back = is_strict
@@ -251,7 +249,7 @@ impl Process {
             && step.rules.compare_seed_lists
             && seeds == Some(digest(&self.healing.last_list, None));
         let has_company = self.table.count(|it| it.is_live() && it.profile.node != self.me) > 0;
-        let follows = !has_company || !Correction::NewSeeds.holds(&step.rules);
+        let follows = !has_company || !is_strict;
         let has_suspects =
             self.table.count(|it| it.state == Some(uwasa_core::trace::MemberState::Suspect)) > 0;
         let seed = self.healing.seeds.entry(to).or_default();
@@ -296,7 +294,7 @@ impl Process {
     pub(super) fn check_attempts(&mut self, step: &Step<'_>) -> Verdict {
         let (interval, rules) = (duration_nanos(step.config.reconnect_interval), step.rules);
         let since = self.healing.counted_at.max(self.table.changed_at).max(self.late_at);
-        if interval == 0 || rules.legacy_rules || step.now < since + interval {
+        if interval == 0 || step.now < since + interval {
             return Ok(());
         }
         self.healing.counted_at = step.now;
@@ -304,9 +302,8 @@ impl Process {
             (self.table.count(|it| it.status == Some(Failed)), self.healing.reaped.len());
         let others = self.table.count(|it| it.status.is_some() && it.status != Some(Failed));
         let live = self.table.count(Row::is_live).max(others);
-        let is_alone = self.table.count(Row::is_live) == 1;
         let ticks = match (failed, reaped) {
-            _ if !self.commands.is_alive() || rules.heal_in_turns && is_alone => [0.0; 2],
+            _ if !self.commands.is_alive() => [0.0; 2],
             _ if !rules.heal_partitions => [1.0, 0.0],
             (_, 0) => [4.0, 0.0],
             (0, _) => [0.0, 2.0],

@@ -3,7 +3,6 @@
 
 use std::collections::VecDeque;
 
-use uwasa_core::internal::Correction;
 use uwasa_core::time::duration_nanos;
 use uwasa_sim_scenario::Nanos;
 
@@ -42,7 +41,7 @@ impl LateAcks {
 
     pub(super) fn has_arrived_since(&self, at: Nanos, step: &Step<'_>) -> bool {
         let interval = duration_nanos(step.config.probe_interval);
-        Correction::LateAcks.holds(&step.rules)
+        step.rules.verify_deaths
             && self.answered.iter().any(|it| it.1 >= at && it.1 - it.0 > interval)
     }
 
@@ -53,8 +52,7 @@ impl LateAcks {
             acked_at - started_at > interval && step.now - acked_at < MEMORY_INTERVALS * interval
         });
         let span = late.clone().next_back()?.1 - late.clone().next()?.1;
-        let is_slow = span > duration_nanos(step.config.probe_timeout)
-            && Correction::LateAcks.holds(&step.rules);
+        let is_slow = span > duration_nanos(step.config.probe_timeout) && step.rules.verify_deaths;
         late.map(|it| it.1 - it.0).max().filter(|_| is_slow)
     }
 

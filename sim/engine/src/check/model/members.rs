@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use uwasa_core::event::MemberEventKind;
-use uwasa_core::internal::Correction;
 use uwasa_core::msg::serf::{JoinIntent, LeaveIntent};
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
@@ -342,8 +341,7 @@ impl Process {
 
 /// Whether a live member has the address of a member of the snapshot.
 pub(super) fn is_replaced(addr: SocketAddr, table: &Table, step: &Step<'_>) -> bool {
-    Correction::ReplacedMembers.holds(&step.rules)
-        && table.iter().any(|it| it.status == Some(Alive) && it.addr() == addr)
+    !step.rules.is_serf() && table.iter().any(|it| it.status == Some(Alive) && it.addr() == addr)
 }
 
 fn forced_wait(step: &Step<'_>) -> Nanos {
@@ -352,7 +350,7 @@ fn forced_wait(step: &Step<'_>) -> Nanos {
 
 /// Whether a pruned member keeps its record while it is live, and a leaving one is reminded.
 const fn has_own_leaves(step: &Step<'_>) -> bool {
-    step.rules.refute_unheard_leaves && step.rules.heal_partitions && !step.rules.legacy_rules
+    step.rules.refute_unheard_leaves && step.rules.heal_partitions
 }
 
 fn forced_duty(row: &Row, repeats: bool) -> Option<Nanos> {

@@ -288,7 +288,7 @@ work = [
     }
 
     #[test]
-    fn it_finds_that_0_1_4_starves_events() {
+    fn it_finds_that_serfs_order_of_the_queues_starves_events() {
         let long = "x".repeat(470);
         let text = format!(
             "title = 't'\nnodes = 16\nduration = '9s'
@@ -296,16 +296,19 @@ work = [
             {{ at = '2s', event = 'e', payload = '{}' }}]",
             &long[..400]
         );
-        let today = Spec::of(&text);
-        for (release, starves) in [("0.1.4", true), ("0.1.5", false)] {
-            let (spec, mut found) =
-                (Spec::of(&format!("config.release = '{release}'\n{text}")), String::new());
-            let invariants = Invariants::only(today.root(), None, &|it| it == "protocol");
-            let judge = Box::new(Judge(today.root(), invariants, &mut found));
+        // Any one switch makes the queues fair, and this one changes nothing else in a run without leaves.
+        let with = |is_fair: bool| {
+            Spec::of(&format!("config = {{ rules = 'serf', pace_leaves = {is_fair} }}\n{text}"))
+        };
+        let fair = with(true);
+        for is_fair in [false, true] {
+            let (spec, mut found) = (with(is_fair), String::new());
+            let invariants = Invariants::only(fair.root(), None, &|it| it == "protocol");
+            let judge = Box::new(Judge(fair.root(), invariants, &mut found));
             _ = Simulation::observed(&spec, 1, &Options::default(), Some(judge)).finish();
             let is_found =
                 ["starves its user events", "after its turn"].iter().any(|it| found.contains(it));
-            assert_eq!(is_found, starves, "{release}: {found}");
+            assert_eq!(is_found, !is_fair, "{found}");
         }
     }
 

@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use uwasa_core::collections::Order as _;
 use uwasa_core::event::{Event, MemberEventKind, UserEvent};
-use uwasa_core::internal::Correction;
 use uwasa_core::pool::{NodeId, Profile};
 use uwasa_core::snapshot::{Clocks, Record};
 use uwasa_core::time::{MILLISECOND, duration_nanos};
@@ -203,14 +202,14 @@ impl Process {
             !pipeline.has_left || config.rejoin_after_leave && step.rules.catch_up_events;
         pipeline.needed.event =
             if is_recorded { event.ltime.max(pipeline.needed.event) } else { 0 };
-        if Correction::LateEvents.holds(&step.rules)
+        if step.rules.ordered_events
             && !config.user_coalesce_period.min(config.user_quiescent_period).is_zero()
         {
             let newest = pipeline.note_arrival(&event);
             let is_late =
                 event.coalesce && event.ltime < newest[0] || is_merged && event.ltime < newest[1];
             let is_added = event.ltime < self.arrival.added_below;
-            if is_late && (is_added || !Correction::AddedEvents.holds(&step.rules)) {
+            if is_late && is_added {
                 return Ok(());
             }
             let older = pipeline

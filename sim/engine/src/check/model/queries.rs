@@ -145,8 +145,7 @@ impl Process {
         let is_busy = std::mem::replace(&mut self.queries.busy_until, step.now + window) > step.now
             || self.queries.open.iter().any(|it| it.deliver_by.is_some())
             || !self.queries.internal.is_empty();
-        let staggers = step.rules.eager_gossip && !step.rules.legacy_rules;
-        if staggers && (is_busy || replies > REPLIES_AT_ONCE) { window } else { 0 }
+        if step.rules.eager_gossip && (is_busy || replies > REPLIES_AT_ONCE) { window } else { 0 }
     }
 
     /// Step 1 of a query, for the one at this place among the open ones.

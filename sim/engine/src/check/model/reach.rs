@@ -1,6 +1,5 @@
 //! docs/protocol.md, "Cut off".
 
-use uwasa_core::internal::Correction;
 use uwasa_core::msg::swim::Ping;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::duration_nanos;
@@ -109,7 +108,7 @@ impl Process {
         reach.count_probe(false);
         let fanout = config.gossip_nodes as usize;
         let gossips = fanout > 0 && !config.gossip_interval.is_zero();
-        if Correction::Search.holds(&step.rules)
+        if step.rules.ring_gossip
             && received < enough
             && gossips
             && !self.late_acks.has_arrived_since(asked_at, step)

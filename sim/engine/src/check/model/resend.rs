@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use uwasa_core::collections::Order as _;
-use uwasa_core::internal::Correction;
 use uwasa_core::msg::serf::{QUERY_FLAG_RESENT, QueryMessage};
 use uwasa_core::time::duration_nanos;
 use uwasa_core::wire::serf;
@@ -31,7 +30,7 @@ pub(super) struct Recent {
 
 impl Recent {
     pub(super) fn keep(&mut self, message: &Bytes, step: &Step<'_>) {
-        if Correction::Resend.holds(&step.rules) {
+        if step.rules.ring_gossip {
             self.messages.push_back((step.now, message.clone()));
             // The byte that says "user message" does not count.
             while self.messages.len() > KEPT_MAX

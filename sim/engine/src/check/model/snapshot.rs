@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
 use uwasa_core::config::Config;
-use uwasa_core::internal::Correction;
 use uwasa_core::snapshot::Record;
 use uwasa_core::time::{MILLISECOND, SECOND, duration_nanos};
 use uwasa_sim_scenario::Nanos;
@@ -101,7 +100,7 @@ impl Journal {
             flushed,
             pending: VecDeque::new(),
             rejoins: config.rejoin_after_leave,
-            name: Correction::OwnEvents.holds(&rules).then(|| name.into()),
+            name: rules.catch_up_events.then(|| name.into()),
             syncs: rules.catch_up_events.then(Vec::new),
         }
     }

@@ -1,6 +1,5 @@
 //! The members that a node has not seen join, and whose events may be history for it: docs/protocol.md, "Missed events".
 
-use uwasa_core::internal::Correction;
 use uwasa_core::wire::serf::State;
 
 use super::arrival::OldEvents;
@@ -18,7 +17,7 @@ impl Process {
         is_join: bool,
         step: &Step<'_>,
     ) -> OldEvents {
-        let applies = Correction::Strangers.holds(&step.rules)
+        let applies = step.rules.catch_up_events
             && is_join
             && self.commands.has_join(true)
             && matches!(old, OldEvents::Delivered | OldEvents::RestWithheld | OldEvents::Skipped);

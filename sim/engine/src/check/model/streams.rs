@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
-use uwasa_core::internal::Correction;
 use uwasa_core::io::StreamId;
 use uwasa_core::msg::serf::{LeaveIntent, UserEventMessage};
 use uwasa_core::msg::swim::{Alive, MessageType, PushPullNode};
@@ -573,17 +572,10 @@ impl Process {
             .count(|it| it.state == Some(MemberState::Alive) && it.profile.node != self.me);
         // A small table may yield no peer at a tick, though hardly ever twelve times in a row.
         let ticks = if self.table.sure_choice(1, peers) > 0 { 2 } else { 12 };
-        // Until 0.1.4, the push/pulls that followed a merge took the place of the periodic one.
-        let merging = if step.rules.heal_partitions && !Correction::Merges.holds(&step.rules) {
-            2 * duration_nanos(step.config.reconnect_interval)
-        } else {
-            0
-        };
         if period > 0 && peers > 0 && !self.streams.has_dialed() {
             duty.add(
                 self.streams.active_at.max(self.table.changed_at).max(self.late_at)
-                    + ticks * period
-                    + merging,
+                    + ticks * period,
                 "start a push/pull",
             );
         }

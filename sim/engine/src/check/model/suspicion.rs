@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 
-use uwasa_core::internal::Correction;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{MILLISECOND, SECOND, duration_nanos};
 use uwasa_sim_base::nanos_text;
@@ -167,7 +166,7 @@ impl Process {
         let is_young = |it: &mut Suspicion| {
             step.now + it.lead(wait, step) < (it.began_at + it.shortest).max(it.not_before)
         };
-        if Correction::TimeToRefute.holds(&step.rules) && self.suspicion(id).is_some_and(is_young) {
+        if step.rules.verify_deaths && self.suspicion(id).is_some_and(is_young) {
             self.hasten_suspicion(id, step)?;
             self.follow_verdict(id, wait, step);
             return Ok(true);
@@ -186,9 +185,7 @@ impl Process {
         let Some(it) = self.suspicion(id) else { return };
         let lead = it.lead(wait, step);
         let deadline = (it.began_at + it.shortest_in_lan).max(step.now + lead).max(it.not_before);
-        if Correction::FasterVerdicts.holds(&step.rules)
-            && deadline < it.deadline.min(it.began_at + it.shortest)
-        {
+        if step.rules.verify_deaths && deadline < it.deadline.min(it.began_at + it.shortest) {
             (it.deadline, it.ping_at) = (deadline, Some(deadline - lead));
             it.pings_left = Some(FOLLOWING_PINGS);
         }
@@ -269,7 +266,6 @@ impl Process {
         let age_max = it.shortest + it.lead(it.wait_max, step) + it.wait_max;
         ensure!(
             !step.rules.verify_deaths
-                || step.rules.legacy_rules
                 || it.ping.as_ref().is_some_and(|ping| it.deadline <= ping.at + age_max),
             "declares {name} dead without a recent ping that went unanswered"
         );

@@ -1,13 +1,9 @@
-//! A new member runs none of the history that its first peer offers. Under the rules of 0.1.5, no coalescable event runs after a newer
-//! one of its name; `protocol` judges the narrower rule of later releases.
+//! A new member runs none of the history that its first peer offers.
 
 use uwasa_core::command::Command;
-use uwasa_core::event::Event;
-use uwasa_core::internal::Correction;
 use uwasa_core::trace::{EventPath, Trace};
 use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
 
-use super::super::dissemination::is_coalescing;
 use crate::check::{Finding, Map, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment};
 use crate::observer::Driver;
@@ -26,8 +22,6 @@ struct Process {
     met_at: Option<Nanos>,
     /// When it accepted an event that was newer than all before.
     accepted: Vec<(Nanos, u64)>,
-    /// The newest Lamport time that it has delivered, by name.
-    delivered: Map<Box<str>, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -53,11 +47,10 @@ impl Timely {
         finding: &mut Finding,
     ) {
         let (config, host) = (&stage.scene.scenario.config, || stage.host(node));
-        let holds = |it: Correction| it.holds(&config.rules_of(host()));
         match *fact {
             Fact::Started { life, restored } if at > 0 => {
                 let is_new = (life == 1 || restored.is_none())
-                    && holds(Correction::OwnEvents)
+                    && config.rules_of(host()).catch_up_events
                     && !self.replaying.contains(&node);
                 self.processes.insert(node, Process { is_new, ..Process::default() });
             }
@@ -88,29 +81,6 @@ impl Timely {
                     it.accepted.push((at, ltime));
                 }
             }
-            Fact::Event(Event::User(event))
-                if is_coalescing(stage)
-                    && holds(Correction::LateEvents)
-                    && !holds(Correction::AddedEvents) =>
-            {
-                let newest = self
-                    .processes
-                    .entry(node)
-                    .or_default()
-                    .delivered
-                    .entry(event.name.clone())
-                    .or_default();
-                *newest = event.ltime.max(*newest);
-                if event.coalesce && event.ltime < *newest {
-                    finding.violate(at, || {
-                        format!(
-                            "{} delivered {:?} after a newer event of that name",
-                            host(),
-                            event.name
-                        )
-                    });
-                }
-            }
             _ => {}
         }
     }
@@ -121,9 +91,7 @@ impl Timely {
             && self.processes.get_mut(&node).is_some_and(|it| std::mem::take(&mut it.is_new))
         {
             let started = stage.phase.process(node).started_at;
-            let rules = stage.scene.scenario.config.rules_of(stage.host(node));
-            let is_dialed =
-                Correction::History.holds(&rules) && self.processes[&node].joins.is_empty();
+            let is_dialed = self.processes[&node].joins.is_empty();
             // Its table may have grown since it wrote its state, but not from one member if it had met another before.
             let is_established = |it: &&Process| {
                 let state = stage.scene.nodes[peer as usize].as_ref();

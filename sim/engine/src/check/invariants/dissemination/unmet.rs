@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use uwasa_core::command::Command;
-use uwasa_core::internal::Correction;
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{EventPath, IntentKind, MemberStatus, Trace};
@@ -206,7 +205,7 @@ impl Unmet {
         let is_back = its.is_some_and(|it| self.is_back_in_own_cluster(own, it, stage));
         let applies = is_plain
             && !is_back
-            && Correction::Strangers.holds(&scene.scenario.config.rules_of(stage.host(host)));
+            && scene.scenario.config.rules_of(stage.host(host)).catch_up_events;
         let may_skip = applies
             && (plain().any(|it| it.skips_rest || it.with_history.contains(&peer))
                 || self.looks_like_history([host, peer], is_seed, stage));

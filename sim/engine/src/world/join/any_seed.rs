@@ -1,9 +1,9 @@
-//! The joins that the capsules of releases up to 0.1.3 were recorded with. No agent joins like this.
+//! The planted bug `retired_seed_reused`: an agent joins the seeds that are not members without asking who is there.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use uwasa_core::retry::{Check, JoinRetry, Step};
+use uwasa_core::retry::JoinRetry;
 use uwasa_core::time::Instant;
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_scenario::{JoinPlan, NodeIndex, Start};
@@ -11,43 +11,7 @@ use uwasa_sim_scenario::{JoinPlan, NodeIndex, Start};
 use crate::world::World;
 use crate::world::workload::OperationKind;
 
-/// With `legacy_joins`: company from a snapshot replaces the first join, and the first check follows that join after a pause.
-#[derive(Debug)]
-pub(super) struct LegacyJoins {
-    retry: JoinRetry,
-    is_restored: bool,
-    pub(super) has_joined: bool,
-    knows_seeds: bool,
-    is_attempting: bool,
-}
-
-impl LegacyJoins {
-    /// With `knows_seeds`, the first check is like any other.
-    pub(super) const fn new(retry: JoinRetry, is_restored: bool, knows_seeds: bool) -> Self {
-        Self { retry, is_restored, has_joined: false, knows_seeds, is_attempting: false }
-    }
-
-    pub(super) fn next(&mut self, now: Instant, is_alone: bool, is_answered: bool) -> Step {
-        if std::mem::take(&mut self.is_attempting) {
-            self.has_joined |= is_answered;
-            if self.has_joined {
-                return Step::Wait(self.retry.after_check(is_alone));
-            }
-            return self.retry.after_failure().map_or(Step::GiveUp, Step::Wait);
-        }
-        let is_check = std::mem::take(&mut self.is_restored) || self.has_joined;
-        self.has_joined |= is_check && !is_alone;
-        let is_due = is_check && self.retry.check(now, is_alone) != Check::Idle;
-        if !self.has_joined {
-            self.is_attempting = true;
-            return Step::Join;
-        }
-        self.is_attempting = !std::mem::replace(&mut self.knows_seeds, true) || is_due;
-        if self.is_attempting { Step::Rejoin } else { Step::Wait(self.retry.after_check(is_alone)) }
-    }
-}
-
-/// With `legacy_rules`, or as a planted bug: seeds that are not members are joined without asking who is there.
+/// The seeds that a process has tried in this way, and those that it is joining.
 #[derive(Debug)]
 pub(super) struct AnySeed {
     tried: JoinRetry,
