@@ -1,7 +1,7 @@
 //! What the page shows of a scenario before it runs.
 
 use serde_json::{Value, json};
-use uwasa_sim_scenario::{Datacenter, Latency, Spec, happenings};
+use uwasa_sim_scenario::{Latency, Scenario, Spec, happenings};
 
 use super::micros;
 
@@ -21,7 +21,7 @@ pub(super) fn scenario(spec: &Spec, text: &str) -> Value {
     })
 }
 
-fn pool(pool: &Datacenter) -> Value {
+fn pool(pool: &Scenario) -> Value {
     // The first link lies within the first region, which in the WAN pool is a datacenter. The next leads to the second.
     let links = &pool.network.links;
     let link = links.get(usize::from(pool.is_wan)).unwrap_or(&links[0]);

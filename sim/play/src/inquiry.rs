@@ -9,7 +9,7 @@ use uwasa_sim_engine::results::history::{self, History};
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_report::why::Why;
-use uwasa_sim_scenario::{Datacenter, NodeIndex, Spec};
+use uwasa_sim_scenario::{NodeIndex, Scenario, Spec};
 
 use super::{Running, limits, micros, number};
 
@@ -34,7 +34,7 @@ impl Question {
         Ok(Self { pool, observer, subject, at })
     }
 
-    pub(super) fn datacenter<'a>(&self, spec: &'a Spec) -> &'a Datacenter {
+    pub(super) fn datacenter<'a>(&self, spec: &'a Spec) -> &'a Scenario {
         spec.pools().nth(self.pool).expect("checked when it was read")
     }
 

@@ -112,7 +112,7 @@ impl Live {
 }
 
 fn verdict(run: &Run) -> Value {
-    let result = &run.root().result;
+    let result = &run.root();
     let mut problems = Vec::new();
     for invariant in &result.invariants {
         if let Some(first) = &invariant.first {

@@ -8,7 +8,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::time::MILLISECOND;
 use uwasa_sim_engine::run::monitor::PoolMonitor;
 use uwasa_sim_engine::run::{Options, Simulation};
-use uwasa_sim_scenario::{Datacenter, Nanos, Scenario, Start, Work, WorkKind};
+use uwasa_sim_scenario::{Nanos, Scenario, Work, WorkKind};
 
 use super::{Running, limits, micros};
 
@@ -32,7 +32,7 @@ pub(super) struct Plot {
 }
 
 impl Plot {
-    pub(super) fn new(pool: &Datacenter) -> Result<Self, String> {
+    pub(super) fn new(pool: &Scenario) -> Result<Self, String> {
         let (config, members) = (&pool.config, pool.members());
         if members.len() > config.members_max
             || members.iter().any(|it| !config.allows(it.addr.ip()))
@@ -45,14 +45,9 @@ impl Plot {
         let duration = seconds.clamp(SECONDS_MIN, SECONDS_MAX) * 1_000 * MILLISECOND;
         let kind = WorkKind::Event { from: None, name: "deploy".into(), payload: Vec::new() };
         let mut calm = Scenario {
-            nodes: members.to_vec(),
-            start: Start::Warm,
-            duration,
-            series_bucket: duration,
-            faults: Vec::new(),
-            workload: vec![Work { at: 0, kind }],
-            expects: Vec::new(),
-            ..pool.scenario.clone()
+            seeds: pool.seeds.clone(),
+            workload: vec![Work { at: 0, kind, is_flagged: false }],
+            ..Scenario::new(members.to_vec(), pool.config.clone(), pool.network.clone(), duration)
         };
         for node in &mut calm.nodes {
             (node.advertise, node.tags) = (node.addr, Tags::default());
@@ -89,9 +84,7 @@ impl Plot {
             calm.config = Config::clone(&calm.config).with_rules(rules).into();
         }
         let seed = calm.seeds[0].wrapping_add(self.done / 2);
-        Running::new(Datacenter::plain(calm).into(), |spec| {
-            Some(Simulation::new(spec, seed, &Options::unchecked()))
-        })
+        Running::new(calm.into(), |spec| Some(Simulation::new(spec, seed, &Options::unchecked())))
     }
 }
 

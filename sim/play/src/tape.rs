@@ -12,7 +12,7 @@ use uwasa_sim_engine::observer::Observer;
 use uwasa_sim_engine::results::history::document::view;
 use uwasa_sim_engine::results::history::{self, History};
 use uwasa_sim_engine::world::World;
-use uwasa_sim_scenario::{Datacenter, FaultKind, NodeIndex, Start};
+use uwasa_sim_scenario::{FaultKind, NodeIndex, Scenario, Start};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::micros;
@@ -86,7 +86,7 @@ pub(super) struct Tape {
 pub(super) struct SharedTape(Arc<Mutex<Tape>>);
 
 impl SharedTape {
-    pub(super) fn new(pool: &Datacenter) -> Self {
+    pub(super) fn new(pool: &Scenario) -> Self {
         Self(Arc::new(Mutex::new(Tape {
             truth: Vec::new(),
             views: vec![Vec::new(); pool.nodes.len()],

@@ -20,7 +20,7 @@ use uwasa_core::time::duration_nanos;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::{HostState, ServerFact};
 use uwasa_sim_engine::world::Setup;
-use uwasa_sim_scenario::{Datacenter, Failure, Nanos, NodeIndex, Servers};
+use uwasa_sim_scenario::{Failure, Nanos, NodeIndex, Scenario, Servers};
 
 use crate::error::Error;
 use crate::history::Call;
@@ -114,7 +114,7 @@ impl Cluster {
         })
     }
 
-    pub(crate) fn scenario(&self) -> &Datacenter {
+    pub(crate) fn scenario(&self) -> &Scenario {
         &self.plan.scenario
     }
 

@@ -300,10 +300,7 @@ fn begin_fault(cluster: &Rc<Cluster>, index: u32) -> Result<FaultKind, Error> {
                 .into_iter()
                 .flat_map(|(role, _)| roles[role as usize].clone())
                 .collect();
-            cluster.emit(
-                0,
-                ServerFact::Resolved { label: fault_label(scenario, written, None), hosts },
-            );
+            cluster.emit(0, ServerFact::Resolved { label: fault_label(scenario, written), hosts });
             written.resolved(&|role| roles[role as usize].clone())
         }
         None => scenario.faults[index as usize].kind.clone(),

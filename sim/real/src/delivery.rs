@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use uwasa_sim_base::counted;
 use uwasa_sim_engine::check::Finding;
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, WorkKind, short};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, WorkKind, short};
 
 use crate::journal::Fact;
 
@@ -40,7 +40,7 @@ impl Sendings {
 
 /// `has_damage`: the network has corrupted datagrams, which can change an event without any fault of the program.
 pub(crate) fn check<'a>(
-    scenario: &'a Datacenter,
+    scenario: &'a Scenario,
     facts: impl Iterator<Item = (Nanos, NodeIndex, &'a Fact)>,
     has_damage: bool,
 ) -> Finding {
@@ -81,7 +81,7 @@ pub(crate) fn check<'a>(
     finding
 }
 
-fn sending<'a>(scenario: &'a Datacenter, fact: &'a Fact) -> Option<Content<'a>> {
+fn sending<'a>(scenario: &'a Scenario, fact: &'a Fact) -> Option<Content<'a>> {
     if let Fact::EventIssued { name, payload } = fact {
         Some(("event", name, payload))
     } else if let Fact::QueryIssued { work, .. } = fact

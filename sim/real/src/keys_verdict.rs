@@ -6,7 +6,7 @@ use std::time::Instant;
 use uwasa_sim_base::{nanos_text, seconds};
 use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::results::real::{AnomalousCall, Anomaly, CheckedHistory};
-use uwasa_sim_scenario::Datacenter;
+use uwasa_sim_scenario::Scenario;
 
 use crate::history::{self, Call, Kept, Outcome, Violation};
 
@@ -18,12 +18,12 @@ pub(crate) struct Linearizable {
     pub(crate) undecided: Option<String>,
 }
 
-fn key_name(scenario: &Datacenter, key: u32) -> String {
+fn key_name(scenario: &Scenario, key: u32) -> String {
     scenario.servers().map(|it| it.keys[key as usize].clone()).unwrap_or_default()
 }
 
 /// `file` is where the history is kept.
-pub(crate) fn linearizable(scenario: &Datacenter, calls: &[Call], file: PathBuf) -> Linearizable {
+pub(crate) fn linearizable(scenario: &Scenario, calls: &[Call], file: PathBuf) -> Linearizable {
     let (began, mut finding) = (Instant::now(), Finding::default());
     let checked = history::check(calls);
     let check_s = began.elapsed().as_secs_f64();
@@ -43,7 +43,7 @@ pub(crate) fn linearizable(scenario: &Datacenter, calls: &[Call], file: PathBuf)
     Linearizable { finding, history: (!calls.is_empty()).then_some(history), undecided }
 }
 
-fn anomaly(scenario: &Datacenter, Violation { calls, explanation }: &Violation) -> Anomaly {
+fn anomaly(scenario: &Scenario, Violation { calls, explanation }: &Violation) -> Anomaly {
     let shown = |it: &Call| AnomalousCall {
         host: scenario.node_name(it.host).to_owned(),
         call: it.action.to_string(),
@@ -58,7 +58,7 @@ fn anomaly(scenario: &Datacenter, Violation { calls, explanation }: &Violation) 
     }
 }
 
-pub(crate) fn acknowledged(scenario: &Datacenter, calls: &[Call], kept: &Kept) -> Finding {
+pub(crate) fn acknowledged(scenario: &Scenario, calls: &[Call], kept: &Kept) -> Finding {
     let mut finding = Finding::default();
     for (call, agrees) in calls.iter().filter_map(|it| Some((it, kept.agrees_with(it)?))) {
         let (is_done, at) = (call.outcome == Outcome::Done, call.ended.unwrap_or(call.began));

@@ -30,7 +30,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::real::Conditions;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::real::{RealRunner, RealScenario};
@@ -85,7 +85,7 @@ impl RealScenario for Prepared {
         seed: u64,
         directory: &Path,
         progress: &Progress,
-    ) -> Result<Option<(PoolRun, Conditions)>, Box<dyn Error>> {
+    ) -> Result<Option<(SeedResult, Conditions)>, Box<dyn Error>> {
         let plan = Rc::new(self.plan.for_seed(seed));
         let record = conductor::run(&plan, seed, directory, progress)?;
         // The simulated seeds show what these very faults allow, so they do not draw their own.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use uwasa_core::config::{Config, StateRules};
-use uwasa_sim_scenario::{Datacenter, NodeIndex, Spec};
+use uwasa_sim_scenario::{NodeIndex, Scenario, Spec};
 
 use crate::error::Error;
 use crate::program::Program;
@@ -10,7 +10,7 @@ use crate::{settings, support};
 
 #[derive(Clone)]
 pub(crate) struct Plan {
-    pub(crate) scenario: Datacenter,
+    pub(crate) scenario: Scenario,
     pub(crate) programs: Vec<Program>,
     /// For each host, the part of its configuration file that is the same at every start.
     pub(crate) settings: Vec<Value>,
@@ -72,8 +72,7 @@ impl Plan {
     fn spec(&self, has_serf_rules: bool) -> Spec {
         let mut copy = self.scenario.clone();
         if has_serf_rules {
-            copy.scenario.config =
-                Config::clone(&copy.config).with_rules(StateRules::serf()).into();
+            copy.config = Config::clone(&copy.config).with_rules(StateRules::serf()).into();
         }
         copy.into()
     }

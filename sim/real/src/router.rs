@@ -17,7 +17,7 @@ use uwasa_core::time::{MILLISECOND, duration_nanos};
 use uwasa_sim_engine::net::{EngineEvent, Fabric, Fate, Posted, draw_delay};
 use uwasa_sim_engine::totals::Totals;
 use uwasa_sim_engine::world::Setup;
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::journal::{Fact, Journal, lock};
 
@@ -67,11 +67,7 @@ pub(crate) struct Router {
 }
 
 impl Router {
-    pub(crate) fn start(
-        scenario: &Datacenter,
-        seed: u64,
-        journal: Arc<Journal>,
-    ) -> io::Result<Self> {
+    pub(crate) fn start(scenario: &Scenario, seed: u64, journal: Arc<Journal>) -> io::Result<Self> {
         let shared = Arc::new((Mutex::new(State::new(scenario, seed)), Poller::new()?));
         let own = Arc::clone(&shared);
         let thread = std::thread::Builder::new()
@@ -168,7 +164,7 @@ impl Port {
 }
 
 impl State {
-    fn new(scenario: &Datacenter, seed: u64) -> Self {
+    fn new(scenario: &Scenario, seed: u64) -> Self {
         Self {
             fabric: Fabric::new(scenario, Setup::new(scenario, seed, 0).key),
             ports: scenario.nodes.iter().map(|_| Port::default()).collect(),

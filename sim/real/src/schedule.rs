@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
-use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, NodeIndex, Start};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, Start};
 
 #[derive(Clone, Copy)]
 pub(crate) enum Step {
@@ -18,7 +18,7 @@ pub(crate) enum Step {
 }
 
 /// All steps in order of time. Those of one instant have the order that they have in the simulator.
-pub(crate) fn steps(scenario: &Datacenter) -> Vec<(Nanos, Step)> {
+pub(crate) fn steps(scenario: &Scenario) -> Vec<(Nanos, Step)> {
     let mut boots = BTreeMap::new();
     if let Start::Cold { boot, .. } = &scenario.start {
         boots.extend((0..).zip(boot.iter().copied()));

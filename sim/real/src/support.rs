@@ -7,7 +7,7 @@ use toml::{Table, Value};
 use uwasa_core::config::settings::Setting;
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_sim_engine::results::real::HIDDEN_METRICS;
-use uwasa_sim_scenario::{Datacenter, Effect, ExpectKind, OnDisk, Spec};
+use uwasa_sim_scenario::{Effect, ExpectKind, OnDisk, Scenario, Spec};
 
 use crate::program::Program;
 
@@ -108,7 +108,7 @@ impl Review {
         }
     }
 
-    fn hosts(&mut self, scenario: &Datacenter) {
+    fn hosts(&mut self, scenario: &Scenario) {
         let hosts = scenario.members().len();
         if hosts > HOSTS_MAX {
             let remedy = format!("use --set nodes={HOSTS_MAX} or fewer");
@@ -133,7 +133,7 @@ impl Review {
         }
     }
 
-    fn expectations(&mut self, scenario: &Datacenter) {
+    fn expectations(&mut self, scenario: &Scenario) {
         let inside =
             scenario.expects.iter().filter_map(|it| Some((it.line, needs_inside(&it.kind)?)));
         let figures = scenario.figure_bounds.iter().map(|it| (it.line, it.name));

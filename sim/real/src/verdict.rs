@@ -10,10 +10,10 @@ use uwasa_core::trace::{EventPath, MemberStatus, Trace};
 use uwasa_sim_base::seconds;
 use uwasa_sim_engine::fact::{GroundTruth, Health, HostState, ServerFact};
 use uwasa_sim_engine::net::Power;
-use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::real::Conditions;
 use uwasa_sim_engine::run::judge::Judge;
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Start};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Start};
 
 use crate::conductor::Record;
 use crate::journal::{Entry, Fact};
@@ -32,11 +32,11 @@ fn id_of(event: &UserEvent) -> EventId {
 
 /// `None`: the user has interrupted the command.
 pub(crate) fn judge(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     seed: u64,
     record: Record,
     twin: Twin<'_>,
-) -> Option<(PoolRun, Conditions)> {
+) -> Option<(SeedResult, Conditions)> {
     let Record { zero, entries, load, calls, history_file, repair, mut notes, exits } = record;
     let facts = || {
         entries.iter().map(|(at, host, fact)| {
@@ -85,7 +85,7 @@ pub(crate) fn judge(
 
 fn read_journal<'a>(
     mut judge: Judge<'a>,
-    scenario: &'a Datacenter,
+    scenario: &'a Scenario,
     zero: Instant,
     entries: &[Entry],
 ) -> Judge<'a> {
@@ -111,7 +111,7 @@ fn read_journal<'a>(
 }
 
 /// A delay of half a probe timeout or half an election timeout begins to change what the agents decide.
-fn lateness_limit(scenario: &Datacenter) -> Nanos {
+fn lateness_limit(scenario: &Scenario) -> Nanos {
     let election = scenario.servers().map_or(Nanos::MAX, |it| it.election);
     (duration_nanos(scenario.config.probe_timeout).min(election) / 2).max(LATENESS_TOLERATED)
 }
@@ -136,7 +136,7 @@ fn senders(entries: &[Entry]) -> BTreeMap<EventId, Vec<(u32, NodeIndex)>> {
 
 struct Reader<'a> {
     judge: Judge<'a>,
-    scenario: &'a Datacenter,
+    scenario: &'a Scenario,
     /// How many events have been issued so far.
     issued: u32,
     /// The events that no host has delivered yet.
@@ -254,7 +254,7 @@ mod tests {
         text: &str,
         facts: &[(u64, NodeIndex, Fact)],
         lateness: Nanos,
-    ) -> (PoolRun, Conditions) {
+    ) -> (SeedResult, Conditions) {
         let (spec, zero) = (
             Spec::of(&format!("title = 't'\nnodes = 3\nduration = '20s'\n{text}")),
             Instant::now(),
@@ -293,8 +293,8 @@ mod tests {
             (1_002, 0, delivered.clone()),
             (1_003, 2, delivered),
         ];
-        assert!(verdict(text, &facts, 0).0.result.verdicts[0].held);
-        assert!(!verdict(text, &facts[..3], 0).0.result.verdicts[0].held);
+        assert!(verdict(text, &facts, 0).0.verdicts[0].held);
+        assert!(!verdict(text, &facts[..3], 0).0.verdicts[0].held);
     }
 
     #[test]
@@ -306,8 +306,8 @@ mod tests {
             [(at, host, issued), (at + 1, host, Fact::EventDelivered(event.clone()))]
         };
         let run = verdict("", &[sends(1_000, 0), sends(2_000, 1)].concat(), 0).0;
-        assert_eq!(run.result.events.len(), 2);
-        assert!(run.result.invariants.iter().all(|it| it.first.is_none()));
+        assert_eq!(run.events.len(), 2);
+        assert!(run.invariants.iter().all(|it| it.first.is_none()));
     }
 
     #[test]
@@ -316,7 +316,7 @@ mod tests {
             (9_000, 0, Fact::Member(1, Some(MemberStatus::Failed))),
             (1_000, 1, Fact::Host(HostState::Paused)),
         );
-        let false_failures = |facts: &[_]| verdict("", facts, 0).0.result.false_failures.len();
+        let false_failures = |facts: &[_]| verdict("", facts, 0).0.false_failures.len();
         assert_eq!(
             [false_failures(std::slice::from_ref(&failed)), false_failures(&[paused, failed])],
             [1, 0]
@@ -348,7 +348,7 @@ mod tests {
                 empty_answer(3_000),
                 empty_answer(9_000),
             ];
-            verdict(text, &facts, 0).0.result.verdicts[0].held
+            verdict(text, &facts, 0).0.verdicts[0].held
         };
         assert_eq!([MemberStatus::Left, MemberStatus::Failed].map(is_met), [true, false]);
     }

@@ -11,7 +11,7 @@ use uwasa_sim_engine::results::metric_table::{
 use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
 use uwasa_sim_engine::results::outcome::Quantiles;
 use uwasa_sim_engine::results::query_names::query_names;
-use uwasa_sim_scenario::{Datacenter, ExpectKind, FaultKind, Nanos, Start, named};
+use uwasa_sim_scenario::{ExpectKind, FaultKind, Nanos, Scenario, Start, named};
 
 use super::events::sendings;
 use super::missing::{self, Returns, unlisted};
@@ -64,8 +64,10 @@ pub(super) enum Topic {
 
 impl Topic {
     /// What a scenario is about, the most important first. Of events, departures and queries the first to happen counts.
-    pub(super) fn all(scenario: &Datacenter, results: &[SeedResult]) -> Vec<Self> {
-        let rolling = |kind: &FaultKind| matches!(kind, FaultKind::Restart { running: true, .. });
+    pub(super) fn all(scenario: &Scenario, results: &[SeedResult]) -> Vec<Self> {
+        let rolling = |kind: &FaultKind| {
+            kind.restarted().is_some() && !matches!(kind, FaultKind::Restart { running: false, .. })
+        };
         let restarts: BTreeSet<Nanos> =
             scenario.faults.iter().filter(|it| rolling(&it.kind)).map(|it| it.at).collect_tree();
         let mut topics = Vec::new();
@@ -75,7 +77,11 @@ impl Topic {
         if restarts.len() >= ROLLING {
             topics.push(Self::Rolling);
         }
-        if scenario.faults.iter().any(|fault| !fault.kind.nature().ends.is_empty()) {
+        // Gossip never reads the time of day.
+        let is_trouble = |kind: &FaultKind| {
+            !kind.nature().ends.is_empty() && !matches!(kind, FaultKind::WallClock { .. })
+        };
+        if scenario.faults.iter().any(|fault| is_trouble(&fault.kind)) {
             topics.push(Self::Trouble);
         }
         let first = |of: fn(&SeedResult) -> Option<Nanos>| results.iter().filter_map(of).min();
@@ -95,7 +101,7 @@ impl Topic {
     }
 
     /// The figure that shows it, by the name of its file.
-    pub(super) fn picture(self, scenario: &Datacenter) -> &'static str {
+    pub(super) fn picture(self, scenario: &Scenario) -> &'static str {
         match self {
             Self::Servers => writes::STEM,
             Self::Rolling | Self::Trouble => missing::STEM,
@@ -109,7 +115,7 @@ impl Topic {
     }
 }
 
-fn measures_distances(scenario: &Datacenter) -> bool {
+fn measures_distances(scenario: &Scenario) -> bool {
     scenario.expects.iter().any(|it| matches!(it.kind, ExpectKind::Coordinates { .. }))
 }
 

@@ -3,7 +3,7 @@
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, seconds, trimmed};
 use uwasa_sim_engine::results::metrics::{CoordinateSample, SeedResult};
-use uwasa_sim_scenario::Datacenter;
+use uwasa_sim_scenario::Scenario;
 
 use super::axis::Axis;
 use super::chart::{BLUE, Chart, Curve, GREEN, ORANGE, Stroke};
@@ -17,11 +17,7 @@ use super::timeline::marked;
 const LEAST: f64 = 0.1;
 
 /// How far the estimates are off over the run; none if that was not measured.
-pub(super) fn figure(
-    facts: &Facts,
-    scenario: &Datacenter,
-    results: &[SeedResult],
-) -> Option<Figure> {
+pub(super) fn figure(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -> Option<Figure> {
     let runs = results.iter().filter(|result| !result.coordinates.is_empty()).count();
     let middle = fans(results, runs, |sample| Some(sample.own.p50));
     let worst = fans(results, runs, |sample| Some(sample.own.p95));

@@ -26,7 +26,8 @@ impl Sending<'_> {
 /// Seed by seed, in order of sending.
 pub(super) fn sendings<'a>(pool: &'a PoolSummary<'_>) -> Vec<Sending<'a>> {
     let mut all = Vec::new();
-    for (result, membership) in pool.results.iter().zip(&pool.memberships) {
+    for result in &pool.results {
+        let membership = &result.membership;
         for (index, event) in result.events.iter().enumerate() {
             // An event that did not cross while the network was whole is lost, whichever cut comes later.
             let mut repairs =

@@ -5,7 +5,7 @@ use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{Metric, Unit};
 use uwasa_sim_engine::results::outcome::ExpectOutcome;
 use uwasa_sim_scenario::{
-    Datacenter, Expect, ExpectKind, FigureBound, Objective, TrafficBound, WritesAgain,
+    Expect, ExpectKind, FigureBound, Objective, Scenario, TrafficBound, WritesAgain,
 };
 
 const NO_DATA: &str = "no data";
@@ -22,7 +22,7 @@ pub enum Subject<'a> {
 
 impl<'a> Subject<'a> {
     /// In the order of the verdicts.
-    pub fn all(pool: &'a Datacenter) -> Vec<Self> {
+    pub fn all(pool: &'a Scenario) -> Vec<Self> {
         let mut all = Vec::from_iter(pool.expects.iter().map(Self::Gossip));
         if let Some(servers) = pool.servers() {
             all.extend(servers.expects.iter().map(Self::Failover));

@@ -5,7 +5,7 @@ use std::path::Path;
 use uwasa_core::config::TimerPhase;
 use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase, SerfCurve};
-use uwasa_sim_scenario::{Datacenter, Scenario};
+use uwasa_sim_scenario::Scenario;
 
 use super::expectations::Subject;
 
@@ -120,7 +120,7 @@ pub(super) fn portable(scenario: &Scenario) -> String {
 }
 
 /// The location of each expectation with the portable path, in the order of the verdicts: `file:line` or `file (--set)`.
-pub(super) fn places(pool: &Datacenter) -> impl Iterator<Item = String> {
+pub(super) fn places(pool: &Scenario) -> impl Iterator<Item = String> {
     Subject::all(pool).into_iter().map(|it| match it.line() {
         0 => format!("{} (--set)", portable(pool)),
         line => format!("{}:{line}", portable(pool)),

@@ -159,7 +159,7 @@ fn label(pool: &Scenario, index: u32, fault: &Fault) -> String {
         let [from, to] = [from, to].map(|end| end.as_deref().map_or("all".to_owned(), side));
         return format!("cut: {from} → {to}");
     }
-    fault_label(pool, &pool.faults[index as usize].kind, None)
+    fault_label(pool, &pool.faults[index as usize].kind)
 }
 
 fn faults(page: &mut Page, root: &PoolSummary<'_>) {

@@ -4,20 +4,20 @@ use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
 use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::run::{Options, run};
-use uwasa_sim_scenario::{Datacenter, Nanos, Spec};
+use uwasa_sim_scenario::{Nanos, Scenario, Spec};
 
 use super::answers::{self, Answer};
 use super::flags;
 
 const SECOND: Nanos = 1_000_000_000;
 
-fn scenario(rest: &str) -> Datacenter {
+fn scenario(rest: &str) -> Scenario {
     let head = "title = \"t\"\nduration = \"100s\"\nstart = \"warm\"\n";
     Spec::of(&format!("{head}{rest}")).root().clone()
 }
 
-fn answers(scenario: &Datacenter, results: &[SeedResult]) -> Vec<Answer> {
-    let runs = results.iter().cloned().map(Into::into).collect();
+fn answers(scenario: &Scenario, results: &[SeedResult]) -> Vec<Answer> {
+    let runs = results.to_vec();
     answers::all(&PoolSummary::new(scenario, runs, &Timing::default()))
 }
 
@@ -26,8 +26,8 @@ fn said(answers: &[Answer]) -> Vec<String> {
     answers.iter().map(|it| format!("{} {}", it.value, it.label)).collect()
 }
 
-fn one_run(scenario: &Datacenter) -> SeedResult {
-    run(&scenario.clone().into(), 1, &Options::default()).into_root().result
+fn one_run(scenario: &Scenario) -> SeedResult {
+    run(&scenario.clone().into(), 1, &Options::default()).into_root()
 }
 
 fn gone(node: &str, at: Nanos, kind: &'static str) -> Departure {

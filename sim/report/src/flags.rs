@@ -2,7 +2,7 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{grouped, seconds, trimmed};
-use uwasa_sim_scenario::{Act, Datacenter, Nanos, acts};
+use uwasa_sim_scenario::{Act, Nanos, Scenario, acts};
 
 use super::chart::Flag;
 
@@ -15,7 +15,7 @@ const GAP: u64 = 4;
 
 /// Everything that the scenario does, in order of time. What lasts is a span; what happens at the same time shares one
 /// flag; what is repeated is one span with its count.
-pub(super) fn of(scenario: &Datacenter) -> Vec<Flag> {
+pub(super) fn of(scenario: &Scenario) -> Vec<Flag> {
     let mut kinds: Vec<(&str, Vec<Act>)> = Vec::new();
     for mut act in acts(scenario) {
         if let Some(times) = act.times {
@@ -83,7 +83,7 @@ fn one_span(row: &[Act]) -> Act {
 }
 
 /// The same as a sentence for the caption; empty if nothing happens.
-pub(super) fn in_words(scenario: &Datacenter) -> String {
+pub(super) fn in_words(scenario: &Scenario) -> String {
     const MOST: usize = 24;
     let flags = of(scenario);
     if flags.is_empty() {

@@ -213,8 +213,7 @@ mod tests {
     #[cfg_attr(windows, ignore = "needs Unix: quoting for sh")]
     #[test]
     fn commands_name_the_seeds() {
-        let mut scenario =
-            Spec::of("title = 't'\nnodes = 2\nduration = '1s'").root().scenario.clone();
+        let mut scenario = Spec::of("title = 't'\nnodes = 2\nduration = '1s'").root().clone();
         scenario.file = "scenarios/x.toml".into();
         assert_eq!(command(&scenario, &[1]), "sim run scenarios/x.toml --seeds 1");
         assert_eq!(command(&scenario, &[1, 2, 3]), "sim run scenarios/x.toml --seeds 3");

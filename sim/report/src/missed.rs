@@ -77,7 +77,7 @@ impl<'a> Missed<'a> {
         let of_event;
         let stems: &[&str] = match self.subject {
             // The charts of events and queries count all live nodes.
-            Subject::Gossip(_) if self.pool.scenario.of_reachable.contains(&self.index) => &[],
+            Subject::Gossip(it) if it.of_reachable => &[],
             Subject::Gossip(it) => {
                 if let ExpectKind::EventCoverage { event, .. } = &it.kind {
                     of_event =

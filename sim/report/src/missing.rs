@@ -30,8 +30,10 @@ pub(super) struct Returns<'a>(BTreeMap<(Option<u64>, &'a str), Vec<Nanos>>);
 
 impl<'a> Returns<'a> {
     pub(super) fn new(pool: &PoolSummary<'a>) -> Self {
-        let shared = pool.drawn_restarts.is_empty().then(|| pool.scenario.restarts());
-        let drawn = pool.results.iter().map(|it| Some(it.seed)).zip(&pool.drawn_restarts);
+        let shared =
+            pool.results.iter().all(|it| it.restarts.is_none()).then(|| pool.scenario.restarts());
+        let drawn =
+            pool.results.iter().filter_map(|it| Some((Some(it.seed), it.restarts.as_ref()?)));
         let mut all: BTreeMap<_, Vec<Nanos>> = BTreeMap::new();
         for (seed, restarts) in drawn.chain(shared.iter().map(|it| (None, it))) {
             for &(node, at) in restarts {

@@ -10,19 +10,20 @@ use uwasa_sim_scenario::named;
 
 /// Whether it happened in every seed, and so belongs to the answer.
 pub(super) fn is_usual(pool: &PoolSummary<'_>) -> bool {
-    pool.mass_failures.iter().all(|it| it.first_at.is_some())
+    pool.results.iter().all(|it| it.mass_failures.first_at.is_some())
 }
 
 /// Who has reported a mass failure, and how soon. `None`: nobody has in any seed.
 pub(super) fn in_words(pool: &PoolSummary<'_>) -> Option<String> {
-    let nodes: BTreeSet<_> = pool.mass_failures.iter().flat_map(|it| &it.nodes).collect_tree();
+    let nodes: BTreeSet<_> =
+        pool.results.iter().flat_map(|it| &it.mass_failures.nodes).collect_tree();
     let first = named(pool.scenario.node_name(**nodes.first()?));
     let who = if nodes.len() == 1 { first } else { "the first host".into() };
-    let reports =
-        pool.mass_failures.iter().zip(&pool.memberships).filter_map(|(it, membership)| {
-            let (at, splits) = (it.first_at?, membership.splits.iter().flat_map(|it| &it.splits));
-            Some((at, splits.map(|it| it.at).filter(|cut| *cut <= at).max()))
-        });
+    let reports = pool.results.iter().filter_map(|it| {
+        let (at, splits) =
+            (it.mass_failures.first_at?, it.membership.splits.iter().flat_map(|it| &it.splits));
+        Some((at, splits.map(|it| it.at).filter(|cut| *cut <= at).max()))
+    });
     let reports = Vec::from_iter(reports);
     let median = |times: &mut dyn Iterator<Item = u64>| {
         Statistic::of(&mut times.map(|it| Sample::Is(seconds(it)))).median(1, " s", "")

@@ -3,7 +3,7 @@
 use uwasa_sim_base::{count, seconds, trimmed};
 use uwasa_sim_engine::results::history::{Document, leaders};
 use uwasa_sim_engine::results::metrics::servers::{Role, ServerHistory, State};
-use uwasa_sim_scenario::Datacenter;
+use uwasa_sim_scenario::Scenario;
 
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
@@ -32,7 +32,7 @@ const LEVEL: u64 = 500_000;
 /// The recorded run as these pictures need it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecordedSeed<'a> {
-    pub(super) scenario: &'a Datacenter,
+    pub(super) scenario: &'a Scenario,
     pub(super) document: &'a Document,
     pub(super) servers: &'a ServerHistory,
 }

@@ -6,24 +6,26 @@ use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::results::history::LIMIT;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, run};
-use uwasa_sim_scenario::{Datacenter, Spec};
+use uwasa_sim_scenario::{Scenario, Spec};
 use uwasa_sim_servers::ServerPlugin;
 
 use super::canvas::{self, FILE};
 use super::figures::Figure;
 use super::servers::{RecordedSeed, figures};
 
-fn scenario(text: &str) -> Datacenter {
+fn scenario(text: &str) -> Scenario {
     let text = format!("title = \"t\"\nnodes = 5\nservers = 3\n{text}");
     Spec::of(&text).root().clone()
 }
 
-fn drawn(scenario: &Datacenter, seed: u64) -> (SeedResult, Vec<Figure>) {
+fn drawn(scenario: &Scenario, seed: u64) -> (SeedResult, Vec<Figure>) {
     let options =
         Options { plugin: Some(&ServerPlugin), history: Some(LIMIT), ..Options::default() };
     let run = run(&scenario.clone().into(), seed, &options).into_root();
-    let (document, servers) = (&run.history.unwrap(), &run.writes.unwrap().history.unwrap());
-    (run.result, figures(RecordedSeed { scenario, document, servers }))
+    let (document, servers) =
+        (run.history.as_ref().unwrap(), run.writes.as_ref().unwrap().history.as_ref().unwrap());
+    let figures = figures(RecordedSeed { scenario, document, servers });
+    (run, figures)
 }
 
 fn svg(figure: &Figure) -> String {
@@ -52,8 +54,8 @@ fn names_of_keys_and_hosts_stay_text() {
     let text =
         "duration = \"9s\"\n[[work]]\nat = \"0s\"\nput = \"<b>&'\\\"</text>\"\nclients = 3\n";
     let mut scenario = scenario(text);
-    scenario.scenario.nodes[0].name = "<script>alert(1)</script>".into();
-    scenario.scenario.nodes[3].name = "</svg><i>".into();
+    scenario.nodes[0].name = "<script>alert(1)</script>".into();
+    scenario.nodes[3].name = "</svg><i>".into();
     for figure in drawn(&scenario, 1).1 {
         let svg = svg(&figure);
         for evil in ["<b>", "<script", "<i>"] {

@@ -53,7 +53,7 @@ pub(super) struct Checks {
 
 /// The splits of all seeds.
 pub(super) fn splits<'a>(pool: &'a PoolSummary<'_>) -> Vec<&'a Split> {
-    pool.memberships.iter().flat_map(|it| &it.splits).flat_map(|it| &it.splits).collect()
+    pool.results.iter().flat_map(|it| &it.membership.splits).flat_map(|it| &it.splits).collect()
 }
 
 impl Checks {
@@ -175,8 +175,7 @@ fn noticed(all: &[&Progress]) -> Option<Reading> {
 
 /// Whether the events that were sent while a link was cut reached all nodes to which they had a path.
 pub(super) fn delivered_on_all_paths(pool: &PoolSummary<'_>) -> Option<Reading> {
-    let runs = pool.results.iter().zip(&pool.memberships);
-    delivered(&Vec::from_iter(runs.flat_map(|(result, it)| cut_events(result, it))))
+    delivered(&Vec::from_iter(pool.results.iter().flat_map(cut_events)))
 }
 
 fn delivered(events: &[CutEvent<'_>]) -> Option<Reading> {

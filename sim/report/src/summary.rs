@@ -165,7 +165,7 @@ fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
             subject: &it.subject,
         })),
         events: Vec::from_iter(result.events.iter().enumerate().map(|(at, it)| {
-            let Membership { reachable, held_back, .. } = &pool.memberships[index];
+            let Membership { reachable, held_back, .. } = &result.membership;
             event(it, reachable.get(at).and_then(Option::as_ref), held_back.get(at) == Some(&true))
         })),
         queries [if !result.queries.is_empty()]: Vec::from_iter(result.queries.iter().map(query)),

@@ -111,7 +111,7 @@ pub fn of_seed(summary: &Summary<'_>, width: usize) -> Vec<Row> {
     rows.extend(key_figures(root));
     rows.push(Row::blank());
     let accusations =
-        counters::false_positives(&result.false_failures, &root.recoveries[0].told_by_sick);
+        counters::false_positives(&result.false_failures, &result.recovery.told_by_sick);
     rows.extend(counters::totals(result).into_iter().chain(accusations).map(Row::detail));
     rows.extend(invariants::rows(root, &[]));
     rows

@@ -3,7 +3,7 @@
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, quantile, seconds, sorted, thousands, trimmed};
 use uwasa_sim_engine::results::metrics::{ConvergencePoint, SeedResult};
-use uwasa_sim_scenario::{Datacenter, Nanos, Start};
+use uwasa_sim_scenario::{Nanos, Scenario, Start};
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Band, Chart, Curve, Flag, SOFT, Stroke};
@@ -22,7 +22,7 @@ const UNFINISHED: f64 = 10.0;
 /// How a cold cluster comes together; `None` for a warm start, which has nothing to form.
 pub(super) fn formation(
     facts: &Facts,
-    scenario: &Datacenter,
+    scenario: &Scenario,
     results: &[SeedResult],
 ) -> Option<Figure> {
     let Start::Cold { boot, join_after, .. } = &scenario.start else { return None };
@@ -224,7 +224,7 @@ fn pieces(columns: &[(f64, Option<Fan>)], samples: usize) -> (Vec<Curve>, Vec<Ba
 }
 
 /// Who sees whom over the whole run.
-pub(super) fn view(facts: &Facts, scenario: &Datacenter, results: &[SeedResult]) -> Figure {
+pub(super) fn view(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -> Figure {
     let title = "Membership convergence";
     let end = seconds(scenario.duration);
     let known = results.iter().filter(|result| !result.convergence.is_empty()).count();
@@ -263,7 +263,7 @@ pub(super) fn view(facts: &Facts, scenario: &Datacenter, results: &[SeedResult])
 }
 
 /// What the vertical lines of a figure are.
-pub(super) fn marked(scenario: &Datacenter) -> String {
+pub(super) fn marked(scenario: &Scenario) -> String {
     let words = flags::in_words(scenario);
     if words.is_empty() {
         return words;
@@ -277,7 +277,7 @@ pub(super) fn marked(scenario: &Datacenter) -> String {
 }
 
 /// Bytes sent over the whole run.
-pub(super) fn bytes(facts: &Facts, scenario: &Datacenter, results: &[SeedResult]) -> Figure {
+pub(super) fn bytes(facts: &Facts, scenario: &Scenario, results: &[SeedResult]) -> Figure {
     let title = "Network traffic";
     let bucket = seconds(scenario.series_bucket);
     let longest = results.iter().map(|result| result.bytes_per_node.len()).max().unwrap_or(0);

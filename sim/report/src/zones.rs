@@ -9,7 +9,7 @@ use uwasa_sim_engine::results::metrics::impact::{LostLock, Outage, Reading};
 use uwasa_sim_engine::results::outcome::{
     LONGEST, RequestFigures, WriteFigures, ZoneFigures, host_in_zone, length,
 };
-use uwasa_sim_scenario::{Datacenter, Measure, Scale, named};
+use uwasa_sim_scenario::{Measure, Scale, Scenario, named};
 
 use super::axis::Axis;
 use super::chart::{
@@ -40,7 +40,7 @@ pub(super) fn measured<'a>(pool: &'a PoolSummary<'_>) -> Option<&'a WriteFigures
 }
 
 /// Whether anything breaks in the scenario, or an operator does something to its servers.
-pub(super) fn has_faults(scenario: &Datacenter) -> bool {
+pub(super) fn has_faults(scenario: &Scenario) -> bool {
     !scenario.faults.is_empty() || scenario.servers().is_some_and(|it| !it.actions.is_empty())
 }
 

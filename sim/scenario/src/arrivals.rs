@@ -68,8 +68,11 @@ impl Arrivals {
                     self.crashes.push(Placed { place, path, value });
                 }
                 false => {
-                    let value =
-                        Work { at, kind: WorkKind::Leave { nodes, exit_after: EXIT_AFTER } };
+                    let value = Work {
+                        at,
+                        kind: WorkKind::Leave { nodes, exit_after: EXIT_AFTER },
+                        is_flagged: false,
+                    };
                     self.leaves.push(Placed { place, path, value });
                 }
             }

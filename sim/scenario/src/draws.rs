@@ -11,7 +11,7 @@ use uwasa_core::config::Config;
 use uwasa_core::rng::Rng;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::{Datacenter, Source, Spec};
+use crate::{Scenario, Source, Spec};
 
 pub(crate) const KEY: &str = "draw_per_seed";
 /// How often a seed draws before it falls back to the shared draw, which is known to be valid.
@@ -53,10 +53,10 @@ impl Chance {
     }
 
     /// Marks a parsed pool. With the key, the distributions are part of its hash, because one sample does not identify them.
-    pub(crate) fn mark(&self, pool: &mut Datacenter, is_per_seed: bool, source: Source<'_>) {
+    pub(crate) fn mark(&self, pool: &mut Scenario, is_per_seed: bool, source: Source<'_>) {
         let Some(sampled) = self.sampled.get() else { return };
         pool.draws = if is_per_seed {
-            pool.scenario.config_hash ^= sampled;
+            pool.config_hash ^= sampled;
             Draws::PerSeed(Arc::new((source.text.into(), source.sets.into())))
         } else {
             Draws::Shared
@@ -66,7 +66,7 @@ impl Chance {
 
 /// What the faults of a pool leave to chance.
 #[derive(Clone, Debug, Default)]
-pub(crate) enum Draws {
+pub enum Draws {
     #[default]
     Nothing,
     /// All seeds get the same sample.
@@ -115,7 +115,7 @@ impl Spec {
     /// Whether [`Self::for_seed`] must be called before the scenario can run.
     #[must_use]
     pub fn draws_per_seed(&self) -> bool {
-        self.pools().any(Datacenter::draws_per_seed)
+        self.pools().any(Scenario::draws_per_seed)
     }
 
     /// The warning for a scenario that leaves something to chance, and gives all seeds the same sample.
@@ -130,7 +130,7 @@ impl Spec {
     }
 }
 
-impl Datacenter {
+impl Scenario {
     /// Whether each seed has faults of its own, so that those in `faults` are only an example.
     #[must_use]
     pub const fn draws_per_seed(&self) -> bool {
@@ -154,11 +154,9 @@ impl Datacenter {
         if drawn.config.snapshot && !self.config.snapshot {
             // Only this draw has a restart that needs the snapshot.
             let rules = *self.config.rules();
-            self.scenario.config = Config::clone(&drawn.config).with_rules(rules).into();
+            self.config = Config::clone(&drawn.config).with_rules(rules).into();
         }
-        (self.servers, self.fault_variants) = (drawn.servers, drawn.fault_variants);
-        (self.scenario.faults, self.scenario.expects) =
-            (drawn.scenario.faults, drawn.scenario.expects);
+        (self.servers, self.faults, self.expects) = (drawn.servers, drawn.faults, drawn.expects);
     }
 }
 
@@ -173,7 +171,7 @@ mod tests {
     }
 
     fn faults(spec: &Spec, seed: u64) -> Vec<String> {
-        let of_pool = |it: &Datacenter| {
+        let of_pool = |it: &Scenario| {
             format!("{:?} {:?}", it.faults, it.servers().map(|servers| &servers.actions))
         };
         spec.for_seed(seed).pools().map(of_pool).collect()

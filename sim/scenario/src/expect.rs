@@ -58,10 +58,6 @@ pub(super) struct Around<'a> {
 #[derive(Default)]
 pub(super) struct Expected {
     pub(super) expects: Vec<Expect>,
-    /// The positions of those with `of = "reachable"`.
-    pub(super) of_reachable: Vec<usize>,
-    /// The positions of the `whole_again` blocks.
-    pub(super) after_last_fault: Vec<usize>,
     pub(super) figure_bounds: Vec<FigureBound>,
 }
 
@@ -78,14 +74,8 @@ pub(super) fn read(
             continue;
         }
         let table = field.table("an [[expect]] block", problems);
-        if let Some((expect, is_of_reachable)) =
-            table.and_then(|it| read_one(it, &mut all.figure_bounds, around, problems))
-        {
-            let position = all.expects.len();
-            all.of_reachable.extend(is_of_reachable.then_some(position));
-            all.after_last_fault.extend(field.has_one_of(&["whole_again"]).then_some(position));
-            all.expects.push(expect);
-        }
+        let expect = table.and_then(|it| read_one(it, &mut all.figure_bounds, around, problems));
+        all.expects.extend(expect);
     }
     all
 }
@@ -101,8 +91,8 @@ fn read_one(
     figure_bounds: &mut Vec<FigureBound>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
-) -> Option<(Expect, bool)> {
-    let mut of_reachable = false;
+) -> Option<Expect> {
+    let (mut of_reachable, mut after_last_fault) = (false, false);
     let line = table.place().line();
     let reason = table.field("reason").and_then(|field| field.string("a sentence", problems));
     let seeds_ppm = match table.field("seeds_share") {
@@ -126,7 +116,10 @@ fn read_one(
         Some(("converged_by", field)) => {
             instant(Some(field), around, problems).map(|by| ExpectKind::ConvergedBy { by })
         }
-        Some(("whole_again", field)) => whole_again(&field, around, problems),
+        Some(("whole_again", field)) => {
+            after_last_fault = true;
+            whole_again(&field, around, problems)
+        }
         Some(("state_at", field)) => state_at(&field, around, problems),
         Some(("query", field)) => serf::query(&field, &mut of_reachable, around, problems),
         Some(("coordinates", field)) => serf::coordinates(&field, around, problems),
@@ -148,7 +141,14 @@ fn read_one(
     };
     table.finish(&[], problems);
     let reason = reason.unwrap_or_default().into();
-    Some((Expect { line, reason, seeds_ppm: seeds_ppm?, kind: kind? }, of_reachable))
+    Some(Expect {
+        line,
+        reason,
+        seeds_ppm: seeds_ppm?,
+        kind: kind?,
+        of_reachable,
+        after_last_fault,
+    })
 }
 
 /// A time of the run.
@@ -359,9 +359,9 @@ fn last_crash(around: &Around<'_>, node: NodeIndex) -> Option<Nanos> {
 }
 
 fn restarts(faults: &[Placed<Fault>], node: NodeIndex) -> impl Iterator<Item = Nanos> {
-    let restarts = faults.iter().filter(
-        move |fault| matches!(&fault.value.kind, FaultKind::Restart { nodes, .. } if nodes.contains(&node)),
-    );
+    let restarts = faults.iter().filter(move |fault| {
+        fault.value.kind.restarted().is_some_and(|nodes| nodes.contains(&node))
+    });
     restarts.map(|fault| fault.value.at)
 }
 

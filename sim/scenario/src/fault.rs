@@ -8,7 +8,7 @@ pub(super) mod phases;
 mod process;
 mod roles;
 
-use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_core::collections::Order as _;
 
 use super::draws::Chance;
 use super::field::{Field, Table};
@@ -20,12 +20,10 @@ use crate::Nanos;
 use keys::{Block, KEYS, Key};
 
 pub use degrade::{Burst, Degradation};
-pub(super) use keys::wall_offset;
-pub use keys::{Variant, Variants};
 pub(super) use kind::last_fault;
 pub use kind::{Cycle, Effect, Fault, FaultKind, Nature, OnDisk};
 pub use network::Transport;
-pub(super) use process::in_turn;
+pub(super) use process::{in_turn, wall_offset};
 pub(super) use roles::without_roles;
 
 /// A fault or a piece of work and where it was written.
@@ -35,19 +33,18 @@ pub(super) struct Placed<T> {
     pub(super) value: T,
 }
 
-/// Reads all `[[fault]]` blocks, and sorts them with `others` by time. Their lists of nodes may hold placeholders for roles.
+/// Reads all `[[fault]]` blocks, and sorts them into `faults` by time. Their lists of nodes may hold placeholders for roles.
 pub(super) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
     names: &Names,
-    others: Vec<Placed<Fault>>,
+    mut faults: Vec<Placed<Fault>>,
     chance: &Chance,
     problems: &mut Problems<'_>,
-) -> (Vec<Placed<Fault>>, Variants) {
+) -> Vec<Placed<Fault>> {
     let blocks = root.field("fault").and_then(|field| field.list("[[fault]] blocks", problems));
     let with_roles = root.field("servers").map(|_| names.with_roles());
     let names = with_roles.as_ref().unwrap_or(names);
-    let mut faults = Vec::from_iter(others.into_iter().map(|it| (it, None)));
     for (block, field) in (0..).zip(blocks.unwrap_or_default()) {
         if is_of_servers(&field, with_roles.is_some()) {
             continue;
@@ -58,23 +55,23 @@ pub(super) fn read(
         let table = field.table("a [[fault]] block", problems);
         let read =
             table.and_then(|table| read_one(table, (block, chance), duration, names, problems));
-        let Some((all, variant)) = read else { continue };
+        let Some(all) = read else { continue };
         if all.first().is_none_or(|it| roles::check(it, &field, problems)) {
             let placed = |value| Placed { place: field.place(), path: field.path.clone(), value };
-            faults.extend(all.into_iter().map(|it| (placed(it), variant.clone())));
+            faults.extend(all.into_iter().map(placed));
         }
     }
-    faults.order_by_key(|(fault, _)| fault.value.at);
-    let variants = (0..).zip(&mut faults).filter_map(|(index, it)| Some((index, it.1.take()?)));
-    let variants = variants.collect_tree();
-    (faults.into_iter().map(|(fault, _)| fault).collect(), variants)
+    faults.order_by_key(|fault| fault.value.at);
+    faults
 }
 
 /// Whether a block is about servers alone: it is read with them.
 pub(super) fn is_of_servers(field: &Field<'_>, has_servers: bool) -> bool {
     field.has_one_of(&servers::FAULTS)
         && (has_servers || !field.has_one_of(&["wall_clock"]))
-        && !KEYS.iter().any(|it| it.variant.is_none() && field.has_one_of(&[it.name]))
+        && !KEYS
+            .iter()
+            .any(|it| !servers::FAULTS.contains(&it.name) && field.has_one_of(&[it.name]))
 }
 
 /// Reads `at` and refuses a time after the end of the run.
@@ -114,7 +111,7 @@ fn read_one(
     duration: Option<Nanos>,
     names: &Names,
     problems: &mut Problems<'_>,
-) -> Option<(Vec<Fault>, Option<Variant>)> {
+) -> Option<Vec<Fault>> {
     let at = read_at(&mut table, duration, problems);
     let ends = [table.field("for"), table.field("until")];
     let keys: Vec<_> = KEYS
@@ -138,11 +135,10 @@ fn read_one(
         }
         ends => read_end(ends, at, duration, problems),
     };
-    let (mut kind, mut variant, mut every) = (None, None, None);
+    let (mut kind, mut every) = (None, None);
     if let Some((key, field)) = &found {
         let (table, ends) = (&mut table, until.is_some() || cycle.is_some());
         kind = (key.kind)(Block { field, table, names, ends }, problems);
-        variant = key.variant.and_then(|read| read(Block { field, table, names, ends }, problems));
         every = if matches!(key.name, "restart" | "crash") { table.field("every") } else { None };
     }
     let rhythm = cycle.map(|field| {
@@ -164,8 +160,7 @@ fn read_one(
         }
         (None, None) => vec![fault?],
     };
-    let all = if reboots { process::with_reboots(all, on_disk?, duration?) } else { all };
-    Some((all, variant))
+    Some(if reboots { process::with_reboots(all, on_disk?, duration?) } else { all })
 }
 
 const HINTS: [(&str, &str); 10] = [

@@ -1,4 +1,4 @@
-//! Scenarios with several datacenters. Each `[[datacenter]]` block becomes a [`Datacenter`], whose defaults are the file's
+//! Scenarios with several datacenters. Each `[[datacenter]]` block becomes a [`Scenario`], whose defaults are the file's
 //! top-level keys. Their servers form the WAN pool.
 
 mod merge;
@@ -10,14 +10,14 @@ use super::document::Item;
 use super::field::Field;
 use super::problem::{Place, Problems};
 use super::servers::{Federation, RemoteVerb};
-use super::{Datacenter, Nanos, Servers, Spec, Start};
+use super::{Nanos, Scenario, Servers, Spec, Start};
 
 /// Most datacenters: each has a range of service addresses in 100.64.0.0/10.
 const DATACENTERS_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 63;
 
 /// Builds one scenario from a document.
-pub(super) type Build<'a> = &'a dyn Fn(&Part, &mut Problems<'_>) -> Option<Datacenter>;
+pub(super) type Build<'a> = &'a dyn Fn(&Part, &mut Problems<'_>) -> Option<Scenario>;
 
 /// The document of a plain scenario, of one datacenter, or of the WAN pool.
 pub(super) struct Part {
@@ -96,7 +96,7 @@ fn datacenters(
     root: &Item,
     build: Build<'_>,
     problems: &mut Problems<'_>,
-) -> Option<Vec<Datacenter>> {
+) -> Option<Vec<Scenario>> {
     let mut all = Vec::new();
     for (index, name) in names(root, problems)?.into_iter().enumerate() {
         let part = datacenter(root, index, problems)?;
@@ -107,7 +107,7 @@ fn datacenters(
             );
         }
         let mut built = build(&part, problems).filter(|_| problems.is_empty())?;
-        built.scenario.name = name;
+        built.name = name;
         all.push(built);
     }
     Some(all)
@@ -116,25 +116,24 @@ fn datacenters(
 /// Builds the datacenters and the WAN pool.
 pub(super) fn read(root: &Item, build: Build<'_>, problems: &mut Problems<'_>) -> Option<Spec> {
     let datacenters = datacenters(root, build, problems)?;
-    let plans: Vec<&Servers> =
-        datacenters.iter().map(Datacenter::servers).collect::<Option<_>>()?;
+    let plans: Vec<&Servers> = datacenters.iter().map(Scenario::servers).collect::<Option<_>>()?;
     check_services(&datacenters, &plans, problems);
     let root = pool::document(root, &datacenters, &plans, problems)?;
     let mut pool = build(&Part { root, path: "wan".into(), federation: None }, problems)?;
-    if let Start::Cold { boot, .. } = &mut pool.scenario.start {
+    if let Start::Cold { boot, .. } = &mut pool.start {
         // A member of the pool starts with its server.
         boot.fill(Nanos::MAX);
     }
-    pool.scenario.unchecked = datacenters.iter().flat_map(|it| it.unchecked.clone()).collect();
+    pool.unchecked = datacenters.iter().flat_map(|it| it.unchecked.clone()).collect();
     let hashes = datacenters.iter().chain([&pool]).flat_map(|it| it.config_hash.to_le_bytes());
-    pool.scenario.config_hash = xxh3_64(&hashes.collect::<Vec<_>>());
+    pool.config_hash = xxh3_64(&hashes.collect::<Vec<_>>());
     pool.has_token_clients = datacenters.iter().any(|it| it.has_token_clients);
-    let wan = Some(Datacenter { is_wan: true, ..pool });
+    let wan = Some(Scenario { is_wan: true, ..pool });
     Some(Spec { datacenters, wan, retired_keys: Default::default() })
 }
 
 /// Refuses lookups of a service that none of the asked datacenters has.
-fn check_services(datacenters: &[Datacenter], plans: &[&Servers], problems: &mut Problems<'_>) {
+fn check_services(datacenters: &[Scenario], plans: &[&Servers], problems: &mut Problems<'_>) {
     for (index, plan) in plans.iter().enumerate() {
         for group in plan
             .remote

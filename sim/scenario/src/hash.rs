@@ -1,48 +1,64 @@
 //! The hash that names what is simulated: same hash and same seed, same run.
 
+use std::borrow::Cow;
 use std::fmt::{self, Write};
 
 use uwasa_core::config::{Options, StateRules};
 use uwasa_core::internal::RULES;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use crate::{Datacenter, FaultKind, RemoteClients, Scenario, Servers, Start, Variant, Variants};
+use crate::{FaultKind, OnDisk, RemoteClients, RoleFault, Scenario, Script, Servers, Start};
 
 /// Hashes everything that decides how a run goes, in resolved form: defaults filled in, durations in nanoseconds, nodes
 /// by index. Title, comments, spelling, seeds and expectations leave it unchanged.
-pub(super) fn config_hash(
-    scenario: &Scenario,
-    servers: Option<&Servers>,
-    variants: &Variants,
-) -> u64 {
+pub(super) fn config_hash(scenario: &Scenario) -> u64 {
     let mut hasher = Hasher(Xxh3::new());
-    let written = canonical(scenario, servers, &mut hasher);
+    let written = canonical(scenario, &mut hasher);
     assert!(written.is_ok(), "hashing never fails");
-    for (index, variant) in variants {
-        // `Servers::new_servers` covers these two.
-        if !matches!(variant, Variant::AddServer | Variant::ReplaceServer) {
-            hasher.0.update(format!("variant {index} {variant:?}\n").as_bytes());
-        }
-    }
-    hasher.0.digest()
+    hasher.0.digest() ^ hash_of_joins(scenario)
 }
 
-/// Adds when and how hosts join, and whether bytes are sampled, to the hash of a datacenter.
-pub(super) fn with_joins(mut datacenter: Datacenter) -> Datacenter {
-    let has_seeds = matches!(datacenter.start, Start::Cold { .. });
-    let mut change = u64::from(datacenter.joins_any_seed)
+/// Hashes when and how hosts join, and whether bytes are sampled.
+fn hash_of_joins(scenario: &Scenario) -> u64 {
+    let has_seeds = matches!(scenario.start, Start::Cold { .. });
+    let mut change = u64::from(scenario.joins_any_seed)
         | u64::from(has_seeds) << 1
-        | u64::from(datacenter.buggify) << 2
-        | u64::from(datacenter.buggify_driver) << 3
-        | u64::from(datacenter.samples_bytes()) << 4;
-    if !datacenter.arrivals.is_empty() {
-        change ^= xxh3_64(format!("{:?}", datacenter.arrivals).as_bytes());
+        | u64::from(scenario.buggify) << 2
+        | u64::from(scenario.buggify_driver) << 3
+        | u64::from(scenario.samples_bytes()) << 4;
+    if !scenario.arrivals.is_empty() {
+        change ^= xxh3_64(format!("{:?}", scenario.arrivals).as_bytes());
     }
-    if datacenter.script != crate::Script::default() {
-        change ^= xxh3_64(format!("{:?}", datacenter.script).as_bytes());
+    let flagged = scenario.workload.iter().enumerate().filter(|(_, work)| work.is_flagged);
+    let flagged = Vec::from_iter(flagged.map(|(index, _)| index.to_string())).join(", ");
+    if scenario.script != Script::default() || !flagged.is_empty() {
+        let Script { unseeded, replaying, serf_snapshots, moves } = &scenario.script;
+        let text = format!(
+            "Script {{ unseeded: {unseeded:?}, replaying: {replaying:?}, serf_snapshots: {serf_snapshots:?}, \
+             moves: {moves:?}, flagged_work: {{{flagged}}} }}"
+        );
+        change ^= xxh3_64(text.as_bytes());
     }
-    datacenter.scenario.config_hash ^= change;
-    datacenter
+    change
+}
+
+/// Stored sweeps merge only if their hashes agree, and the hashed form writes four kinds of faults as a restart or as a fault
+/// of the clock. Later lines of the form tell them apart.
+fn hashed_kind(kind: &FaultKind) -> Cow<'_, FaultKind> {
+    if let FaultKind::AddServer { nodes }
+    | FaultKind::ReplaceServer { nodes }
+    | FaultKind::Wipe { nodes } = kind
+    {
+        Cow::Owned(FaultKind::Restart {
+            nodes: nodes.clone(),
+            snapshot: OnDisk::None,
+            running: true,
+        })
+    } else if let FaultKind::WallClock { nodes, .. } = kind {
+        Cow::Owned(FaultKind::Clock { nodes: nodes.clone(), drift_ppm: 0, jump: 0 })
+    } else {
+        Cow::Borrowed(kind)
+    }
 }
 
 struct Hasher(Xxh3);
@@ -75,7 +91,7 @@ fn write_rules(rules: &StateRules, out: &mut Hasher) -> fmt::Result {
     if rules.is_serf() { Ok(()) } else { writeln!(out, "release 0.1.7") }
 }
 
-fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -> fmt::Result {
+fn canonical(scenario: &Scenario, out: &mut Hasher) -> fmt::Result {
     writeln!(out, "form {FORM}")?;
     writeln!(out, "duration {} bucket {}", scenario.duration, scenario.series_bucket)?;
     for node in &scenario.nodes {
@@ -96,7 +112,7 @@ fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -
     }
     writeln!(out, "network {:?}", scenario.network)?;
     for fault in &scenario.faults {
-        writeln!(out, "fault {} {:?} {:?}", fault.at, fault.until, fault.kind)?;
+        writeln!(out, "fault {} {:?} {:?}", fault.at, fault.until, hashed_kind(&fault.kind))?;
         if let FaultKind::Rekey { keyring, .. } = &fault.kind {
             for key in keyring.keys() {
                 writeln!(out, "key {:02x?}", key.as_bytes())?;
@@ -106,10 +122,20 @@ fn canonical(scenario: &Scenario, servers: Option<&Servers>, out: &mut Hasher) -
     for work in &scenario.workload {
         writeln!(out, "work {} {:?}", work.at, work.kind)?;
     }
-    servers.map_or(Ok(()), |servers| write_servers(servers, out))
+    if let Some(servers) = scenario.servers() {
+        write_servers(scenario, servers, out)?;
+    }
+    for (index, fault) in scenario.faults.iter().enumerate() {
+        if let FaultKind::Wipe { .. } = fault.kind {
+            writeln!(out, "variant {index} Wipe")?;
+        } else if let FaultKind::WallClock { offset, .. } = fault.kind {
+            writeln!(out, "variant {index} WallClock({offset})")?;
+        }
+    }
+    Ok(())
 }
 
-fn write_servers(servers: &Servers, out: &mut Hasher) -> fmt::Result {
+fn write_servers(scenario: &Scenario, servers: &Servers, out: &mut Hasher) -> fmt::Result {
     let Servers { count, spare, bootstrap_expect, election, sync, snapshot_every, .. } = servers;
     writeln!(
         out,
@@ -124,8 +150,14 @@ fn write_servers(servers: &Servers, out: &mut Hasher) -> fmt::Result {
     if holders.values().any(|it| *it > 1) || !unfiled.is_empty() || !cached.is_empty() {
         writeln!(out, "{holders:?} {unfiled:?} {cached:?}")?;
     }
-    let Servers { actions, role_faults, new_servers, .. } = servers;
-    writeln!(out, "{actions:?} {role_faults:?} {new_servers:?}")?;
+    let hashed = |it: &RoleFault| RoleFault { kind: hashed_kind(&it.kind).into_owned(), ..*it };
+    let role_faults = Vec::from_iter(servers.role_faults.iter().map(hashed));
+    let new_servers = scenario.faults.iter().enumerate().filter(|(_, it)| it.kind.makes_servers());
+    let new_servers = Vec::from_iter(new_servers.map(|(index, fault)| {
+        let replaces = matches!(fault.kind, FaultKind::ReplaceServer { .. });
+        format!("NewServer {{ fault: {index}, replaces: {replaces} }}")
+    }));
+    writeln!(out, "{:?} {role_faults:?} [{}]", servers.actions, new_servers.join(", "))?;
     if !servers.aimed_faults.is_empty() || servers.autopilot.is_some() {
         writeln!(out, "{:?} {:?}", servers.aimed_faults, servers.autopilot)?;
     }
@@ -194,5 +226,26 @@ mod tests {
         );
         let mut rules = *spec.root().config.rules();
         assert_eq!(super::RULES.iter().filter(|(_, switch)| *switch(&mut rules)).count(), 10);
+    }
+
+    #[test]
+    fn wipes_new_servers_wall_clocks_and_flags_of_work_keep_the_hashes_of_0_1_7() {
+        for (blocks, pinned) in [
+            (
+                "fault = [{ at = '1s', wipe = 'host2' }, { at = '2s', for = '1s', wall_clock = '*', offset = '-1h' }]",
+                0x495f_2200_f84b_d74b,
+            ),
+            (
+                "servers = { count = 3, spare = 1 }\nfault = [{ at = '1s', add_server = 'host4' }, { at = '2s', replace_server = 'follower' }]",
+                0x81ef_f85b_3d85_0271,
+            ),
+            (
+                "work = [{ at = '1s', event = 'e', coalesce = true }, { at = '2s', event = 'f' }, { at = '3s', join = 'host2', to = 'host1', replay = true }]",
+                0xa3a4_954c_c7cc_d7c9,
+            ),
+        ] {
+            let spec = Spec::of(&format!("title = 't'\nnodes = 5\nduration = '5s'\n{blocks}"));
+            assert_eq!(spec.root().config_hash, pinned, "{blocks}");
+        }
     }
 }

@@ -32,6 +32,7 @@ mod problem;
 pub mod recordings;
 mod retired;
 mod sampling;
+mod scenario;
 mod script;
 mod select;
 mod servers;
@@ -45,7 +46,7 @@ mod units;
 mod work;
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::sync::Arc;
 
 pub use expect::figure::{FIGURES, FigureBound, Notation};
 use uwasa_core::config::Config;
@@ -53,10 +54,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};
 pub use uwasa_sim_base::{Nanos, NodeIndex};
 
-pub use fault::{
-    Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport, Variant,
-    Variants,
-};
+pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub use file::FOLDER;
 pub use latency::draw_latency;
 pub use library::Library;
@@ -64,115 +62,24 @@ pub use objective::words::{NO_REGION, in_zone};
 pub use objective::{Measure, Objective, P99, Scale};
 pub use parse::parse_seeds;
 pub use problem::{Message, ScenarioErrors};
+pub use scenario::Scenario;
 pub use script::Script;
 pub(crate) use servers::Loads;
 pub use servers::{
     AclPlan, Action, ActionKind, AgentSettings, AimedFault, Alias, ApiClients, ApiPart, Check,
     Clients, Connection, Damage, Drift, Edit, Failure, Federation, Guards, Hang, Limits,
-    LookupKind, Lookups, NewServer, OPERATIONS, Overrides, RaftDelay, ReadMode, RemoteClients,
-    RemoteVerb, Role, RoleFault, Schedule, ServerMutant, Servers, Service, SessionSettings,
-    TokenClients, TrafficBound, Trigger, Verb, Watched, WritesAgain,
+    LookupKind, Lookups, OPERATIONS, Overrides, RaftDelay, ReadMode, RemoteClients, RemoteVerb,
+    Role, RoleFault, Schedule, ServerMutant, Servers, Service, SessionSettings, TokenClients,
+    TrafficBound, Trigger, Verb, Watched, WritesAgain,
 };
 pub use source::Source;
-pub use spec::{Datacenter, Spec};
+pub use spec::Spec;
 pub use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub use units::{format_duration, parse_duration, parse_size};
 
 /// Probe intervals below which a run is too short to say anything about coordinates: the adjustment of a coordinate
 /// averages over so many round trips.
 const COORDINATE_PROBES_MIN: u64 = 20;
-
-/// A validated scenario.
-#[derive(Clone, Debug)]
-pub struct Scenario {
-    /// File stem, used for the report folder: `52-nodes`.
-    pub name: String,
-    /// Where it was read from; empty for a scenario built in memory.
-    pub file: PathBuf,
-    /// One line: what it shows.
-    pub title: String,
-    /// A few lines: what it teaches.
-    pub description: String,
-    /// The text of the file, and above it `--set` changes, as shown in the report.
-    pub text: String,
-    /// xxh3 of the resolved scenario text: two runs with the same hash and seed are the same run.
-    pub config_hash: u64,
-    /// Seeds to run unless the command line says otherwise.
-    pub seeds: Vec<u64>,
-    /// Virtual time to simulate.
-    pub duration: Nanos,
-    /// Every node: the members, then hosts that start with the name of one of them, or take over its address.
-    pub nodes: Vec<NodeSpec>,
-    /// How the cluster starts.
-    pub start: Start,
-    /// Settings all nodes share (`trace` is on).
-    pub config: std::sync::Arc<Config>,
-    /// The network.
-    pub network: Network,
-    /// Faults in order of time.
-    pub faults: Vec<Fault>,
-    /// Workload in order of time.
-    pub workload: Vec<Work>,
-    /// Expectations in order of the file.
-    pub expects: Vec<Expect>,
-    /// Names of the invariants that this scenario breaks on purpose.
-    pub unchecked: Vec<String>,
-    /// Width of one bucket of the bytes-per-node time series.
-    pub series_bucket: Nanos,
-}
-
-impl Scenario {
-    /// The name of a node; empty for an index outside the scenario.
-    #[must_use]
-    #[inline]
-    pub fn node_name(&self, node: NodeIndex) -> &str {
-        let index = usize::try_from(node).unwrap_or(usize::MAX);
-        self.nodes.get(index).map_or("", |spec| spec.name.as_str())
-    }
-
-    /// How many nodes have a name of their own. They come first, so that the index of each is its id in the protocol too;
-    /// everything measured about membership is about them.
-    #[must_use]
-    #[inline]
-    pub fn members_len(&self) -> u32 {
-        let count = self.nodes.partition_point(|spec| spec.claim.is_none());
-        u32::try_from(count).unwrap_or(u32::MAX)
-    }
-
-    /// The nodes that have a name of their own.
-    #[must_use]
-    #[inline]
-    pub fn members(&self) -> &[NodeSpec] {
-        &self.nodes[..self.nodes.partition_point(|spec| spec.claim.is_none())]
-    }
-
-    /// The name that a node carries in the protocol.
-    #[must_use]
-    #[inline]
-    pub fn protocol_name(&self, node: NodeIndex) -> &str {
-        match self.nodes.get(node as usize).and_then(|spec| spec.claim) {
-            Some(Claim { what: Claimed::Name, owner, .. }) => self.node_name(owner),
-            Some(Claim { what: Claimed::Address, .. }) | None => self.node_name(node),
-        }
-    }
-
-    /// Whether the node is of another cluster, and takes over an address of this one.
-    #[must_use]
-    #[inline]
-    pub fn is_stranger(&self, node: NodeIndex) -> bool {
-        let claim = self.nodes.get(node as usize).and_then(|spec| spec.claim);
-        claim.is_some_and(|claim| claim.what == Claimed::Address)
-    }
-
-    /// Where a part with this line was written: `scenarios/x.toml:14`, or `scenarios/x.toml (--set)` for line 0.
-    #[must_use]
-    pub fn place(&self, line: usize) -> String {
-        match line {
-            0 => format!("{} (--set)", self.file.display()),
-            line => format!("{}:{line}", self.file.display()),
-        }
-    }
-}
 
 /// The shortest run in which the coordinates of the nodes are measured; `None`: they are off, or nothing feeds them.
 #[must_use]
@@ -300,7 +207,7 @@ pub enum Latency {
         /// 99th percentile.
         p99: Nanos,
         /// Quantile table.
-        table: std::sync::Arc<[Nanos]>,
+        table: Arc<[Nanos]>,
     },
 }
 
@@ -311,6 +218,8 @@ pub struct Work {
     pub at: Nanos,
     /// The operation.
     pub kind: WorkKind,
+    /// Whether an event has `coalesce`, or a join has `replay`.
+    pub is_flagged: bool,
 }
 
 /// What the workload does.
@@ -437,6 +346,10 @@ pub struct Expect {
     pub seeds_ppm: u32,
     /// What must hold.
     pub kind: ExpectKind,
+    /// Whether it counts only the nodes that the sender of its event or query can reach.
+    pub of_reachable: bool,
+    /// Whether the file gives its time from the last fault on, as `whole_again` does.
+    pub after_last_fault: bool,
 }
 
 /// What must hold.

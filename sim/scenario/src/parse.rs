@@ -14,7 +14,7 @@ use super::field::{Field, Table};
 use super::invariants::INVARIANTS;
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, script, servers, settings, start, work};
-use crate::{Datacenter, Nanos, Scenario, Source, Spec, Start};
+use crate::{Nanos, Scenario, Source, Spec, Start};
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
@@ -110,7 +110,7 @@ fn build(
     source: Source<'_>,
     chance: &Chance,
     problems: &mut Problems<'_>,
-) -> Option<Datacenter> {
+) -> Option<Scenario> {
     let (root, federation) = (&part.root, part.federation.as_ref());
     let (title, description) = heading(&mut table, problems);
     let seeds = seeds(&mut table, problems);
@@ -122,16 +122,15 @@ fn build(
     let mut settings = settings::read(&mut table, problems);
     let network = network::read(&mut table, &regions, problems);
     let start = start::read(&mut table, duration, &names, &mut script, problems);
-    let (faults, fault_variants) =
-        fault::read(&mut table, duration, &names, arrivals.crashes, chance, problems);
+    let faults = fault::read(&mut table, duration, &names, arrivals.crashes, chance, problems);
     let drawn = (&faults[..], chance);
     let servers = servers::read(&mut table, duration, &names, &specs, drawn, federation, problems);
     settings.keep_snapshots(&faults, problems);
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);
     let around = work::Around { duration, names: &names, specs: &specs, config: &settings.config };
-    let workload = work::read(&mut table, &around, arrivals.leaves, &mut script, problems);
-    let script = script.finish(&workload, servers.is_some(), problems);
+    let workload = work::read(&mut table, &around, arrivals.leaves, problems);
+    let script = script.finish(servers.is_some(), problems);
     if let Start::Warm = start {
         let members = specs.partition_point(|spec| spec.claim.is_none());
         settings.check_warm(&specs[..members], problems);
@@ -142,8 +141,7 @@ fn build(
     let (names, config) = (&names, &settings.config);
     let around =
         expect::Around { duration, names, config, faults: &faults, workload: &workload, complete };
-    let Expected { expects, of_reachable, after_last_fault, figure_bounds } =
-        expect::read(&mut table, &around, problems);
+    let Expected { expects, figure_bounds } = expect::read(&mut table, &around, problems);
     let unchecked = unchecked(&mut table, problems);
     table.finish(&TOP_HINTS, problems);
     settings.let_keep_serf_rules(&like_serf);
@@ -153,25 +151,26 @@ fn build(
         title: title?.trim().into(),
         description: description.unwrap_or_default().trim().into(),
         text: source.listing(federation.map(|it| it.index)),
-        config_hash: 0,
         seeds: seeds?,
-        duration: duration?,
-        nodes: specs,
         start,
-        config: settings.config.clone(),
-        network,
         faults: values(faults),
         workload: values(workload),
         expects,
         unchecked,
         series_bucket: series_bucket?,
+        figure_bounds,
+        has_token_clients: servers.as_ref().is_some_and(|it| !it.tokens.is_empty()),
+        servers: servers.map(Into::into),
+        joins_any_seed: settings.joins_any_seed,
+        buggify: settings.buggify,
+        buggify_driver: settings.buggify_driver,
+        sampled_from: (!settings.exact_bytes).then_some(crate::sampling::NODES_MIN),
+        arrivals: arrivals.boots,
+        script,
+        ..Scenario::new(specs, settings.config.clone(), network, duration?)
     };
-    scenario.config_hash = hash::config_hash(&scenario, servers.as_ref(), &fault_variants);
-    let has_token_clients = servers.as_ref().is_some_and(|it| !it.tokens.is_empty());
-    let (servers, arrivals) = (servers.map(Into::into), arrivals.boots);
-    let plain = Datacenter { has_token_clients, ..settings.apply_to(scenario) };
-    let judged = Datacenter { of_reachable, after_last_fault, figure_bounds, script, ..plain };
-    Some(hash::with_joins(Datacenter { servers, fault_variants, arrivals, ..judged }))
+    scenario.config_hash = hash::config_hash(&scenario);
+    Some(scenario)
 }
 
 fn duration(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Nanos> {

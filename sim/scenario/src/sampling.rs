@@ -1,11 +1,11 @@
 //! Which worlds build the wire bytes of only a sample of their messages. See docs/sim/large-worlds.md.
 
-use crate::{Datacenter, FaultKind, WorkKind};
+use crate::{FaultKind, Scenario, WorkKind};
 
 /// In smaller worlds, the cache of compressed messages has most of them.
 pub(crate) const NODES_MIN: usize = 200;
 
-impl Datacenter {
+impl Scenario {
     /// Whether it is large, and nothing in it depends on the bytes of a message.
     pub fn samples_bytes(&self) -> bool {
         let config = &self.config;
@@ -39,7 +39,11 @@ const fn reads_bytes(fault: &FaultKind) -> bool {
         }
         FaultKind::Crash { .. }
         | FaultKind::Restart { .. }
+        | FaultKind::AddServer { .. }
+        | FaultKind::ReplaceServer { .. }
+        | FaultKind::Wipe { .. }
         | FaultKind::Clock { .. }
+        | FaultKind::WallClock { .. }
         | FaultKind::Move { .. }
         | FaultKind::Partition { .. }
         | FaultKind::Ring { .. }

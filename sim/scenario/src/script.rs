@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::fault::{Placed, refuse_after_end};
+use super::fault::refuse_after_end;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
 use super::select::Names;
-use crate::{Nanos, NodeIndex, Work};
+use crate::{Nanos, NodeIndex};
 
 /// How the agents of a scenario are started and used.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -19,8 +19,6 @@ pub struct Script {
     pub serf_snapshots: BTreeSet<NodeIndex>,
     /// From each of these times on, the join list resolves to these hosts. In order of time.
     pub moves: Vec<(Nanos, Vec<NodeIndex>)>,
-    /// The positions in the workload of the joins with replay, and of the coalescable events.
-    pub flagged_work: BTreeSet<u32>,
 }
 
 impl Script {
@@ -35,8 +33,6 @@ impl Script {
 #[derive(Default)]
 pub(super) struct Draft {
     script: Script,
-    /// The paths of the `[[work]]` blocks with `replay` or `coalesce`.
-    pub(super) flagged_blocks: BTreeSet<String>,
     /// The keys that only `serf` agents have.
     keys: Vec<(Place, String)>,
 }
@@ -100,17 +96,10 @@ impl Draft {
         }
     }
 
-    pub(super) fn finish(
-        mut self,
-        workload: &[Placed<Work>],
-        has_servers: bool,
-        problems: &mut Problems<'_>,
-    ) -> Script {
+    pub(super) fn finish(self, has_servers: bool, problems: &mut Problems<'_>) -> Script {
         for (place, path) in self.keys.iter().filter(|_| has_servers) {
             problems.add(*place, path, "applies only to a scenario without servers: leave it out");
         }
-        let flagged = (0..).zip(workload).filter(|(_, it)| self.flagged_blocks.contains(&it.path));
-        self.script.flagged_work.extend(flagged.map(|(index, _)| index));
         self.script
     }
 }

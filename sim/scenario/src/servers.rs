@@ -43,8 +43,8 @@ pub(crate) use load::Loads;
 pub use load::{Connection, Schedule};
 pub use local::{Drift, Edit};
 pub use plan::{
-    Action, ActionKind, AgentSettings, Check, Failure, LookupKind, Lookups, NewServer, Role,
-    RoleFault, Service, SessionSettings, Watched,
+    Action, ActionKind, AgentSettings, Check, Failure, LookupKind, Lookups, Role, RoleFault,
+    Service, SessionSettings, Watched,
 };
 pub use policy::Damage;
 pub(super) use read::{read, server_hosts};
@@ -123,8 +123,6 @@ pub struct Servers {
     pub backups: Vec<String>,
     /// The faults of the scenario that name roles.
     pub role_faults: Vec<RoleFault>,
-    /// The faults of the scenario that add or replace servers.
-    pub new_servers: Vec<NewServer>,
     /// Its place among several datacenters; `None`: it is the only one.
     pub federation: Option<Federation>,
     /// Groups of clients that ask other datacenters, in the order of the file.
@@ -265,12 +263,6 @@ impl Servers {
         self.aimed_faults.iter().find(|it| it.fault == index).copied()
     }
 
-    /// How the fault with this index changes servers, if it does.
-    #[must_use]
-    pub fn new_server(&self, index: u32) -> Option<NewServer> {
-        self.new_servers.iter().find(|it| it.fault == index).copied()
-    }
-
     /// The end of a server's disk stall at `now`; `None`: the disk works.
     #[must_use]
     pub fn hangs_until(&self, node: NodeIndex, now: Nanos) -> Option<Nanos> {
@@ -328,7 +320,7 @@ impl<'a> Around<'a> {
 mod tests {
     use std::path::Path;
 
-    use crate::{Datacenter, Spec};
+    use crate::{Scenario, Spec};
 
     const TEXT: &str = "title = \"t\"\nnodes = 5\nduration = \"20s\"\nservers = 3\n\
                         [[work]]\nat = \"2s\"\nput = [\"a\", \"b\"]\nclients = 3\n\
@@ -336,7 +328,7 @@ mod tests {
                         [[work]]\nat = \"3s\"\nevent = \"deploy\"\n\
                         [[expect]]\nwrites_again = { within = \"3s\" }\n";
 
-    fn parsed(text: &str, sets: &[&str]) -> Datacenter {
+    fn parsed(text: &str, sets: &[&str]) -> Scenario {
         let sets: Vec<String> = sets.iter().map(ToString::to_string).collect();
         Spec::parse(text, Path::new("t.toml"), &sets)
             .unwrap_or_else(|errors| panic!("{errors}"))

@@ -15,7 +15,7 @@ use super::document::Value as Written;
 use super::fault::Placed;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
-use crate::{Claimed, Datacenter, Fault, FaultKind, NodeSpec, Scenario, retired};
+use crate::{Claimed, Fault, FaultKind, NodeSpec, retired};
 
 /// Keys that people look for here and that live elsewhere.
 const HINTS: [(&str, &str); 4] = [
@@ -31,24 +31,12 @@ pub(super) struct Settings {
     pub(super) joins_any_seed: bool,
     pub(super) buggify: bool,
     pub(super) buggify_driver: bool,
-    exact_bytes: bool,
+    pub(super) exact_bytes: bool,
     place: Place,
     places: Vec<(&'static str, Place)>,
 }
 
 impl Settings {
-    /// Adds the switches that a [`Scenario`] has no field for.
-    pub(super) fn apply_to(&self, scenario: Scenario) -> Datacenter {
-        let &Self { joins_any_seed, buggify, buggify_driver, .. } = self;
-        Datacenter {
-            joins_any_seed,
-            buggify,
-            buggify_driver,
-            sampled_from: (!self.exact_bytes).then_some(crate::sampling::NODES_MIN),
-            ..Datacenter::plain(scenario)
-        }
-    }
-
     /// A restart that keeps its state needs a snapshot to keep it in.
     pub(super) fn keep_snapshots(&mut self, faults: &[Placed<Fault>], problems: &mut Problems<'_>) {
         let keeps = |fault: &&Placed<Fault>| !fault.value.kind.snapshots_of().is_empty();

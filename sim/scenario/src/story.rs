@@ -3,8 +3,8 @@
 use uwasa_core::collections::Order as _;
 
 use super::{
-    Action, ActionKind, Claimed, Datacenter, Fault, FaultKind, KeyVerb, Nanos, Nature, NodeIndex,
-    Role, Scenario, Servers, Variant, WorkKind,
+    Action, ActionKind, Claimed, Fault, FaultKind, KeyVerb, Nanos, Nature, NodeIndex, Role,
+    Scenario, Servers, WorkKind,
 };
 
 /// One thing that a scenario does.
@@ -39,7 +39,7 @@ pub fn short(text: &str, most: usize) -> String {
 }
 
 /// Everything that the scenario does, and every end of it, in order of time.
-pub fn happenings(scenario: &Datacenter) -> Vec<(Nanos, String)> {
+pub fn happenings(scenario: &Scenario) -> Vec<(Nanos, String)> {
     let mut all = Vec::new();
     for act in acts(scenario) {
         all.push((act.at, act.label));
@@ -52,13 +52,12 @@ pub fn happenings(scenario: &Datacenter) -> Vec<(Nanos, String)> {
 }
 
 /// Everything that the scenario does: faults, claims, work.
-pub fn acts(scenario: &Datacenter) -> Vec<Act> {
+pub fn acts(scenario: &Scenario) -> Vec<Act> {
     let servers = scenario.servers();
     let faults = (0..).zip(&scenario.faults).map(|(index, fault)| {
         let kind = servers.and_then(|it| it.role_fault(index)).unwrap_or(&fault.kind);
-        let variant = scenario.fault_variants.get(&index);
-        let Nature { ends, several, .. } = labels(kind, variant);
-        let mut label = fault_label(scenario, kind, variant);
+        let Nature { ends, several, .. } = kind.nature();
+        let mut label = fault_label(scenario, kind);
         if let Some(aimed) = servers.and_then(|it| it.aimed_fault(index)) {
             label += &format!(" at next {}", aimed.trigger.name().replace('_', " "));
         }
@@ -91,15 +90,9 @@ pub fn acts(scenario: &Datacenter) -> Vec<Act> {
     faults.chain(actions).chain(claims).chain(work).collect()
 }
 
-fn labels<'a>(kind: &'a FaultKind, variant: Option<&Variant>) -> Nature<'a> {
-    let mut nature = kind.nature();
-    variant.into_iter().for_each(|it| it.label(&mut nature));
-    nature
-}
-
 /// What a fault is called when it begins. `kind` still holds its roles.
-pub fn fault_label(scenario: &Scenario, kind: &FaultKind, variant: Option<&Variant>) -> String {
-    let Nature { nodes, begins, .. } = labels(kind, variant);
+pub fn fault_label(scenario: &Scenario, kind: &FaultKind) -> String {
+    let Nature { nodes, begins, .. } = kind.nature();
     if nodes.is_none() && kind.has_roles() {
         let roles: Vec<_> = kind.roles().into_iter().map(|(_, name)| name).collect();
         return format!("{begins}: {}", roles.join(", "));
@@ -194,10 +187,12 @@ fn times(fault: &Fault, duration: Nanos) -> Option<u64> {
 
 /// How many nodes a fault that happens to each for itself happens to.
 fn touched(fault: &Fault) -> u64 {
-    let (FaultKind::Crash { nodes } | FaultKind::Restart { nodes, .. }) = &fault.kind else {
-        return 1;
+    let nodes = if let FaultKind::Crash { nodes } = &fault.kind {
+        Some(&nodes[..])
+    } else {
+        fault.kind.restarted()
     };
-    u64::try_from(nodes.len()).unwrap_or(u64::MAX)
+    nodes.map_or(1, |nodes| nodes.len() as u64)
 }
 
 fn work_words(scenario: &Scenario, kind: &WorkKind) -> (String, &'static str, u64) {

@@ -16,8 +16,8 @@ use super::fault::{Placed, read_at};
 use super::field::{Field, Table};
 use super::problem::Problems;
 use super::select::Names;
+use super::servers;
 use super::units::format_duration;
-use super::{script, servers};
 use crate::{Nanos, NodeIndex, NodeSpec, Work, WorkKind};
 
 const KINDS: [&str; 7] = ["event", "query", "leave", "join", "set_tags", "keys", "force_leave"];
@@ -42,7 +42,6 @@ pub(super) fn read(
     root: &mut Table<'_>,
     around: &Around<'_>,
     mut workload: Vec<Placed<Work>>,
-    script: &mut script::Draft,
     problems: &mut Problems<'_>,
 ) -> Vec<Placed<Work>> {
     let blocks = root.field("work").and_then(|field| field.list("[[work]] blocks", problems));
@@ -52,9 +51,7 @@ pub(super) fn read(
         }
         let table = field.table("a [[work]] block", problems);
         let read = table.and_then(|table| read_one(table, around, problems));
-        let Some((read, is_flagged)) = read else { continue };
-        script.flagged_blocks.extend(is_flagged.then(|| field.path.clone()));
-        for value in read {
+        for value in read.unwrap_or_default() {
             workload.push(Placed { place: field.place(), path: field.path.clone(), value });
         }
     }
@@ -95,12 +92,11 @@ fn refuse_twins(workload: &[Placed<Work>], problems: &mut Problems<'_>) {
     }
 }
 
-/// Also returns whether the block has `replay` or `coalesce`.
 fn read_one(
     mut table: Table<'_>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
-) -> Option<(Vec<Work>, bool)> {
+) -> Option<Vec<Work>> {
     let at = read_at(&mut table, around.duration, problems);
     let every = table.field("every");
     let count = table.field("count");
@@ -136,9 +132,9 @@ fn read_one(
         Some(_) | None => None,
     };
     table.finish(&HINTS, problems);
-    let work = Work { at: at?, kind: kind? };
+    let work = Work { at: at?, kind: kind?, is_flagged: flag == Some(true) };
     repeat::expand(work, every.as_ref(), count.as_ref().zip(times), around.duration, problems)
-        .zip(flag)
+        .filter(|_| flag.is_some())
 }
 
 const HINTS: [(&str, &str); 18] = [

@@ -11,7 +11,7 @@ mod sockets;
 use uwasa_core::time::MILLISECOND;
 use uwasa_sim_engine::fact::WanFact;
 use uwasa_sim_engine::world::World;
-use uwasa_sim_scenario::{Datacenter, Nanos, Servers};
+use uwasa_sim_scenario::{Nanos, Scenario, Servers};
 
 use super::cluster::site::Site;
 use observe::Reported;
@@ -36,12 +36,8 @@ pub(crate) struct Federation<'a> {
 
 impl<'a> Federation<'a> {
     /// `datacenters` are the worlds of `specs`, at time zero.
-    pub(crate) fn new(
-        specs: &'a [Datacenter],
-        datacenters: Vec<World<'a>>,
-        wan: World<'a>,
-    ) -> Self {
-        let plans: Vec<_> = specs.iter().filter_map(Datacenter::servers).collect();
+    pub(crate) fn new(specs: &'a [Scenario], datacenters: Vec<World<'a>>, wan: World<'a>) -> Self {
+        let plans: Vec<_> = specs.iter().filter_map(Scenario::servers).collect();
         let mut federation = Self {
             reported: Reported::new(wan.scenario, specs, &plans),
             plans,

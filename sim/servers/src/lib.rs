@@ -19,7 +19,7 @@ use uwasa_sim_engine::check::ServerCheckers;
 use uwasa_sim_engine::run::plugin::{Federated, Plugin};
 use uwasa_sim_engine::world::application::HostSoftware;
 use uwasa_sim_engine::world::{Setup, World};
-use uwasa_sim_scenario::{Datacenter, Spec};
+use uwasa_sim_scenario::{Scenario, Spec};
 
 pub use config_files::AgentFiles;
 
@@ -29,12 +29,12 @@ pub struct ServerPlugin;
 
 impl Plugin for ServerPlugin {
     fn application(&self, setup: &Setup<'_>) -> Option<Box<dyn HostSoftware>> {
-        Some(cluster::Cluster::new(setup.scenario, setup.servers.clone()?, setup.key))
+        Some(cluster::Cluster::new(setup.scenario, setup.scenario.servers.clone()?, setup.key))
     }
 
     fn checkers(
         &self,
-        datacenter: &Datacenter,
+        datacenter: &Scenario,
         wanted: &dyn Fn(&str) -> bool,
     ) -> Option<Box<dyn ServerCheckers>> {
         Some(Box::new(check::server::Checkers::new(datacenter, wanted)?))
@@ -62,7 +62,7 @@ mod tests {
         for more in ["", "servers = 1\ndatacenter = [{ name = 'a' }, { name = 'b' }]"] {
             let spec = Spec::of(&format!("title = 't'\nnodes = 5\nduration = '9s'\n{more}"));
             let [checked, unchecked] = [Options::default(), Options::unchecked()].map(|it| {
-                run(&spec, 3, &Options { plugin: Some(&ServerPlugin), ..it }).into_root().result
+                run(&spec, 3, &Options { plugin: Some(&ServerPlugin), ..it }).into_root()
             });
             assert_eq!(checked.trace_hash, unchecked.trace_hash);
             assert!(!checked.invariants.is_empty() && unchecked.invariants.is_empty());

@@ -1,8 +1,9 @@
 //! A run with several datacenters: the federation, with what judges and measures the WAN.
 
+use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::results::figure_bounds;
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::routes::Routes;
-use uwasa_sim_engine::results::{PoolRun, Run};
 use uwasa_sim_engine::run::monitor;
 use uwasa_sim_engine::run::plugin::Federated;
 use uwasa_sim_engine::world::World;
@@ -62,7 +63,7 @@ impl<'a> Federated<'a> for Wan<'a> {
     fn finish(self: Box<Self>, seed: u64) -> Run {
         let (spec, now) = (self.spec, self.federation.wan.now());
         let worlds = self.federation.datacenters.into_iter().zip(&spec.datacenters);
-        let mut datacenters: Vec<PoolRun> =
+        let mut datacenters: Vec<SeedResult> =
             worlds.map(|(site, it)| monitor::finish(site.world, it, seed)).collect();
         let mut wan = monitor::finish(self.federation.wan, spec.root(), seed);
         if let Some(traffic) = wan.traffic.take() {
@@ -74,20 +75,20 @@ impl<'a> Federated<'a> for Wan<'a> {
             .zip(&spec.datacenters)
             .for_each(|(run, it)| figure_bounds::judge(it, run));
         let (mut hash, mut invariants) = (Xxh3::new(), Vec::new());
-        for PoolRun { result, excuses, rare, .. } in &datacenters {
-            rare.iter().for_each(|it| wan.rare.get_or_insert_default().add(it));
-            wan.excuses.add(excuses);
+        for result in &datacenters {
+            result.rare.iter().for_each(|it| wan.rare.get_or_insert_default().add(it));
+            wan.excuses.add(&result.excuses);
             hash.update(&result.trace_hash.to_le_bytes());
             invariants.push(&result.invariants[..]);
-            wan.result.verdicts.extend_from_slice(&result.verdicts);
-            wan.result.totals.engine_events += result.totals.engine_events;
+            wan.verdicts.extend_from_slice(&result.verdicts);
+            wan.totals.engine_events += result.totals.engine_events;
         }
-        hash.update(&wan.result.trace_hash.to_le_bytes());
-        wan.result.trace_hash = hash.digest();
+        hash.update(&wan.trace_hash.to_le_bytes());
+        wan.trace_hash = hash.digest();
         if let Some(checkers) = self.checkers {
             wan.excuses.add(&checkers.excuses(now));
-            invariants.push(&wan.result.invariants);
-            wan.result.invariants = checkers.verdicts(&invariants);
+            invariants.push(&wan.invariants);
+            wan.invariants = checkers.verdicts(&invariants);
         }
         Run { datacenters, wan: Some(wan), routes: self.routes.finish() }
     }

@@ -85,7 +85,7 @@ fn inputs_of_a_slow_process_wait_within_the_receive_buffer() {
             "nodes = 6\nduration = \"60s\"\n\
              [[fault]]\nat = \"10s\"\nfor = \"40s\"\nslow = { nodes = [\"host2\"], per_input = \"1s\" }\n",
         );
-        scenario.datacenters[0].scenario.network.receive_buffer = buffer;
+        scenario.datacenters[0].network.receive_buffer = buffer;
         run(&scenario, 1).totals.datagrams_overflowed
     };
     assert!(overflow(10_000) > 0);
@@ -161,7 +161,7 @@ fn a_stranger_at_the_address_of_a_dead_host_acks_for_itself_only() {
     let observer = world.root().node(0).expect("host1 runs");
     let state = observer.member_state(uwasa_core::pool::NodeId(1));
     assert_eq!(state, Some(MemberState::Dead));
-    assert!(world.finish().root().result.verdicts[0].held);
+    assert!(world.finish().root().verdicts[0].held);
 }
 
 #[test]

@@ -1,22 +1,22 @@
 //! Hosts that arrive later, churn, and crashes that end.
 
 use uwasa_sim_engine::check::Standing;
-use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_scenario::Spec;
 use uwasa_sim_servers::ServerPlugin;
 
 const HEAD: &str = "title = 't'\nnodes = 8\nduration = '90s'\n";
 
-fn go(rest: &str) -> PoolRun {
+fn go(rest: &str) -> SeedResult {
     let options = Options { plugin: Some(&ServerPlugin), ..Options::default() };
     let run = run(&Spec::of(&format!("{HEAD}{rest}")), 1, &options).into_root();
-    assert!(run.result.invariants.iter().all(|it| it.standing != Standing::Fail), "{rest}");
+    assert!(run.invariants.iter().all(|it| it.standing != Standing::Fail), "{rest}");
     run
 }
 
 /// The live members and the median list at these multiples of 3 s.
-fn sizes<const N: usize>(run: &PoolRun, seconds: [usize; N]) -> [(u64, u64); N] {
+fn sizes<const N: usize>(run: &SeedResult, seconds: [usize; N]) -> [(u64, u64); N] {
     seconds.map(|at| run.recovery.cluster_size[at / 3]).map(|it| (it.living, it.seen_median))
 }
 
@@ -27,7 +27,7 @@ fn hosts_arrive_in_turn_after_either_start_and_beside_servers() {
             "{start}\nnode = [{{ nodes = 'host6..host8', at = '10s', every = '9s' }}]"
         ));
         assert_eq!(sizes(&run, [6, 15, 90]), [(5, 5), (6, 6), (8, 8)], "{start}");
-        assert!(run.result.converged_at < Some(5_000_000_000), "{start}");
+        assert!(run.converged_at < Some(5_000_000_000), "{start}");
     }
 }
 
@@ -38,7 +38,7 @@ fn hosts_that_stay_for_a_time_make_steady_churn() {
             "node = [{{ nodes = 'host4..host8', at = '1s', every = '20s', for = '30s', exit = '{exit}' }}]"
         ));
         let gone = Vec::from_iter(
-            run.result.departures.iter().map(|it| (&*it.node, it.kind, it.at / 1_000_000_000)),
+            run.departures.iter().map(|it| (&*it.node, it.kind, it.at / 1_000_000_000)),
         );
         assert_eq!(gone, [("host4", exit, 31), ("host5", exit, 51), ("host6", exit, 71)]);
     }

@@ -126,7 +126,6 @@ fn is_linearizable(servers: &str, faults: &str, seed: u64) -> bool {
     // Each checker divides its findings differently between the two invariants, so only their conjunction can be compared.
     let own = run
         .root()
-        .result
         .invariants
         .iter()
         .filter(|it| matches!(it.name, "linearizable" | "acknowledged"));

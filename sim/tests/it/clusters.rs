@@ -7,7 +7,6 @@ use uwasa_sim_engine::fact::{
     SessionEnd, WorldView,
 };
 use uwasa_sim_engine::observer::Observer;
-use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::metrics::{SeedResult, Writes};
 use uwasa_sim_engine::run::Simulation;
 use uwasa_sim_scenario::{Measure, Spec};
@@ -42,14 +41,13 @@ impl Run {
     fn of(scenario: &Spec) -> Self {
         let mut facts = Vec::new();
         let recorder = Box::new(Recorder(&mut facts));
-        let PoolRun { result, writes, .. } =
-            Simulation::observed(&scenario.for_seed(1), 1, &options(), Some(recorder))
-                .finish()
-                .into_root();
+        let mut result = Simulation::observed(&scenario.for_seed(1), 1, &options(), Some(recorder))
+            .finish()
+            .into_root();
         let broken: Vec<_> = result.invariants.iter().filter(|it| it.first.is_some()).collect();
         assert!(broken.is_empty(), "{broken:?}");
         assert!(!result.notes.iter().any(|note| note.contains("is a bug")), "{:?}", result.notes);
-        Self { result, writes: writes.expect("it has servers"), facts }
+        Self { writes: result.writes.take().expect("it has servers"), result, facts }
     }
 
     #[track_caller]
@@ -135,7 +133,7 @@ fn the_lock_of_a_dead_host_moves_after_serf_health_and_the_lock_delay() {
 fn a_host_that_is_cut_off_is_no_healthy_observer() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/questions/one-host-cut.toml");
     let run = run_pool(&load(&file, &["config.rules=serf".into()]).expect("it is valid"), 1);
-    let reports = run.result.false_failures.iter().zip(&run.recovery.told_by_sick);
+    let reports = run.false_failures.iter().zip(&run.recovery.told_by_sick);
     let own: Vec<_> = reports.filter(|(report, _)| report.observer == "host7").collect();
     assert!(!own.is_empty() && own.iter().all(|(_, is_degraded)| **is_degraded), "{own:?}");
 }

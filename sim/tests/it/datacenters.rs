@@ -59,7 +59,7 @@ fn played(sets: &[&str]) -> Run {
     let run = run(&parsed(&three(), sets).expect("a valid scenario"), 1, &options());
     assert!(run.wan.is_some(), "it has datacenters");
     let broken: Vec<_> =
-        run.root().result.invariants.iter().filter(|it| it.standing == Standing::Fail).collect();
+        run.root().invariants.iter().filter(|it| it.standing == Standing::Fail).collect();
     assert!(broken.is_empty(), "{broken:?}");
     run
 }
@@ -78,7 +78,7 @@ fn a_silent_datacenter_fails_fast_comes_back_soon_and_slows_no_local_request() {
     }
     assert!(failover.failed == 0 && failover.slowest_answer < Some(3 * SECOND), "{failover:?}");
     for name in ["right_datacenter", "at_most_once", "fails_fast", "wan_recovers", "linearizable"] {
-        let verdict = cut.root().result.invariants.iter().find(|it| it.name == name);
+        let verdict = cut.root().invariants.iter().find(|it| it.name == name);
         assert_eq!(verdict.map(|it| it.standing), Some(Standing::Pass), "{name}");
     }
     for (cut, calm) in cut.datacenters.iter().zip(&calm.datacenters) {
@@ -122,9 +122,9 @@ fn a_run_does_not_depend_on_who_listens_and_datacenters_differ() {
     let scenario = parsed(&three(), &[CUT]).unwrap();
     let unchecked = run(&scenario, 1, &Options { unchecked: true, ..options() });
     let run = played(&[CUT]);
-    assert_eq!(unchecked.root().result.trace_hash, run.root().result.trace_hash);
-    assert_ne!(run.root().result.trace_hash, played(&[]).root().result.trace_hash);
-    assert_ne!(run.datacenters[1].result.trace_hash, run.datacenters[2].result.trace_hash);
+    assert_eq!(unchecked.root().trace_hash, run.root().trace_hash);
+    assert_ne!(run.root().trace_hash, played(&[]).root().trace_hash);
+    assert_ne!(run.datacenters[1].trace_hash, run.datacenters[2].trace_hash);
 }
 
 #[test]

@@ -11,8 +11,8 @@ use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_scenario::{
-    Datacenter, Degradation, Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos,
-    Network, NodeIndex, NodeSpec, OnDisk, Scenario, Spec, Start, Work, WorkKind,
+    Degradation, Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network,
+    NodeIndex, NodeSpec, OnDisk, Scenario, Spec, Start, Work, WorkKind,
 };
 
 use crate::harness::{run, run_pool, start};
@@ -29,30 +29,15 @@ fn scenario(nodes: u16, duration: Nanos, start: Start) -> Scenario {
         NodeSpec { name, addr, advertise: addr, region: 0, tags: Tags::new(), claim: None }
     };
     let options = Options { trace: true, snapshot: true, ..Options::lan() };
-    Scenario {
-        name: "in-memory".into(),
-        file: std::path::PathBuf::new(),
-        title: String::new(),
-        description: String::new(),
-        text: String::new(),
-        config_hash: 0,
-        seeds: vec![1],
-        duration,
-        nodes: (0..nodes).map(node).collect(),
-        start,
-        config: Arc::new(options.validate().expect("the preset is valid")),
-        network: Network {
-            regions: vec!["default".into()],
-            links: vec![link(0)],
-            bandwidth: 0,
-            receive_buffer: 0,
-        },
-        faults: Vec::new(),
-        workload: Vec::new(),
-        expects: Vec::new(),
-        unchecked: Vec::new(),
-        series_bucket: S,
-    }
+    let config = Arc::new(options.validate().expect("the preset is valid"));
+    let network = Network {
+        regions: vec!["default".into()],
+        links: vec![link(0)],
+        bandwidth: 0,
+        receive_buffer: 0,
+    };
+    let nodes = (0..nodes).map(node).collect();
+    Scenario { start, series_bucket: S, ..Scenario::new(nodes, config, network, duration) }
 }
 
 fn link(loss_ppm: u32) -> Link {
@@ -86,15 +71,22 @@ fn restart(nodes: Vec<NodeIndex>, keep_state: bool) -> FaultKind {
 }
 
 fn work(at: Nanos, kind: WorkKind) -> Work {
-    Work { at, kind }
+    Work { at, kind, is_flagged: false }
 }
 
 fn expect(kind: ExpectKind) -> Expect {
-    Expect { line: 0, reason: String::new(), seeds_ppm: 1_000_000, kind }
+    Expect {
+        line: 0,
+        reason: String::new(),
+        seeds_ppm: 1_000_000,
+        kind,
+        of_reachable: false,
+        after_last_fault: false,
+    }
 }
 
 fn spec(scenario: &Scenario) -> Spec {
-    Datacenter::plain(scenario.clone()).into()
+    scenario.clone().into()
 }
 
 fn go(scenario: &Scenario, seed: u64) -> SeedResult {

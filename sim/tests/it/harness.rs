@@ -9,7 +9,6 @@ use uwasa_sim_commands::search::shrink::{Limits, ShrinkError, shrink_until};
 use uwasa_sim_commands::search::swarm::campaign::{Campaign, Limit, Outcome};
 use uwasa_sim_commands::search::swarm::trial::{self, Trial};
 use uwasa_sim_commands::search::swarm::{Bounds, Generated};
-use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_library::LIBRARY;
@@ -35,17 +34,17 @@ pub(crate) fn options<'a>() -> Options<'a> {
 }
 
 /// Runs a seed to its end, and returns what the root pool has measured.
-pub(crate) fn run_pool(spec: &Spec, seed: u64) -> PoolRun {
+pub(crate) fn run_pool(spec: &Spec, seed: u64) -> SeedResult {
     uwasa_sim_engine::run::run(spec, seed, &options()).into_root()
 }
 
 /// Like [`run_pool`], for tests that need only the figures of gossip and the verdicts.
 pub(crate) fn run(spec: &Spec, seed: u64) -> SeedResult {
-    run_pool(spec, seed).result
+    run_pool(spec, seed)
 }
 
 /// Like [`run_pool`], with a history of at most `limit` records.
-pub(crate) fn record(spec: &Spec, seed: u64, limit: usize) -> PoolRun {
+pub(crate) fn record(spec: &Spec, seed: u64, limit: usize) -> SeedResult {
     let options = Options { history: Some(limit), ..options() };
     uwasa_sim_engine::run::run(spec, seed, &options).into_root()
 }

@@ -58,7 +58,7 @@ fn run(text: &str, seeds: usize) -> Vec<SeedResult> {
     });
     let seeds: Vec<_> = (1..).take(seeds).collect();
     let runs = run_seeds(&scenario, None, &seeds, JOBS, None, &Progress::default());
-    runs.expect("every seed runs").into_iter().map(|run| run.into_root().result).collect()
+    runs.expect("every seed runs").into_iter().map(|run| run.into_root()).collect()
 }
 
 /// A warm cluster that spreads one event after the other, with nothing else in the way.

@@ -4,8 +4,8 @@
 use serde_json::Value;
 use toml::Table;
 use uwasa_sim_commands::search::swarm::{Bounds, generate};
-use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::metric_table::Values;
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
@@ -39,7 +39,7 @@ fn no_maximum_lies_below_a_sample() {
 }
 
 /// Runs a scenario with more faults, which last from 1 s to 31 s.
-fn with_faults(text: &str, seed: u64, faults: &[String]) -> (Value, PoolRun) {
+fn with_faults(text: &str, seed: u64, faults: &[String]) -> (Value, SeedResult) {
     let mut document: Table = text.parse().expect("TOML");
     let list = document.entry("fault").or_insert(toml::Value::Array(Vec::new()));
     for fault in faults {

@@ -9,7 +9,7 @@ use uwasa_core::trace::{MemberState, Trace};
 use uwasa_sim_commands::search::swarm::{Bounds, generate};
 use uwasa_sim_engine::fact::{Fact, Moment, WorldView};
 use uwasa_sim_engine::observer::Observer;
-use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::{Nanos, Spec};
 
@@ -153,19 +153,16 @@ impl Observer for Recorder {
 }
 
 /// Returns how many events it could compare.
-fn compare_events(log: &Log, run: &PoolRun) -> usize {
+fn compare_events(log: &Log, run: &SeedResult) -> usize {
     let mut compared = 0;
-    for (spread, reachable) in run.result.events.iter().zip(&run.membership.reachable) {
+    for (spread, reachable) in run.events.iter().zip(&run.membership.reachable) {
         // An event that its sender delivers at once is told from the others by its time.
         let same = log.events.iter().filter(|(id, (.., times))| {
             id.1.starts_with(&spread.name) && times[0].0 == spread.sent_at
         });
         let [(_, (live, stops, times))] = Vec::from_iter(same)[..] else { continue };
-        let twins = run
-            .result
-            .events
-            .iter()
-            .filter(|it| (&it.name, it.sent_at) == (&spread.name, spread.sent_at));
+        let twins =
+            run.events.iter().filter(|it| (&it.name, it.sent_at) == (&spread.name, spread.sent_at));
         if twins.count() > 1 {
             continue;
         }
@@ -198,9 +195,9 @@ fn compare_events(log: &Log, run: &PoolRun) -> usize {
 }
 
 /// No event has more deliveries than there are hosts to which some path has led since it was sent.
-fn compare_paths(log: &Log, run: &PoolRun, spec: &Spec) {
+fn compare_paths(log: &Log, run: &SeedResult, spec: &Spec) {
     let members = BTreeSet::from_iter(0..spec.root().members_len());
-    for event in &run.result.events {
+    for event in &run.events {
         let mut near = members.clone();
         near.retain(|it| spec.root().node_name(*it) == event.from);
         let first = log.states.partition_point(|it| it.0 < event.sent_at).saturating_sub(1);
@@ -212,12 +209,12 @@ fn compare_paths(log: &Log, run: &PoolRun, spec: &Spec) {
                 };
                 near = near.iter().flat_map(next).collect();
             }
-            assert!(before < near.len(), "seed {}: {event:?}", run.result.seed);
+            assert!(before < near.len(), "seed {}: {event:?}", run.seed);
         }
     }
 }
 
-fn compare_views(log: &Log, run: &PoolRun) {
+fn compare_views(log: &Log, run: &SeedResult) {
     let (mut before, mut least) = (0, u64::MAX);
     for size in &run.recovery.cluster_size {
         let (state, step) =
@@ -240,9 +237,9 @@ fn compare_views(log: &Log, run: &PoolRun) {
         it.live_pairs().filter(|pair| it.sees.contains(pair)).count() as f64
             / it.live_pairs().count() as f64
     };
-    let lowest = run.result.convergence.iter().map(|it| it.share).fold(1.0, f64::min);
+    let lowest = run.convergence.iter().map(|it| it.share).fold(1.0, f64::min);
     assert!(log.states.iter().all(|(_, it)| it.live.len() < 2 || lowest <= share(it)));
-    assert!(run.result.converged_at.is_none_or(|at| log.at(at).is_exact()));
+    assert!(run.converged_at.is_none_or(|at| log.at(at).is_exact()));
     let mut accused = BTreeMap::new();
     log.accusations.iter().for_each(|(subject, _)| *accused.entry(*subject).or_insert(0) += 1);
     assert_eq!(run.membership.accused, Vec::from_iter(accused));
@@ -251,7 +248,7 @@ fn compare_views(log: &Log, run: &PoolRun) {
 }
 
 /// Returns how many splits had both times.
-fn compare_splits(log: &Log, run: &PoolRun) -> usize {
+fn compare_splits(log: &Log, run: &SeedResult) -> usize {
     let part = |it: &State, node| {
         it.reached(node, |a, b| it.open.contains(&(a, b)) || it.open.contains(&(b, a)), &it.live)
     };
@@ -279,7 +276,7 @@ fn compare_splits(log: &Log, run: &PoolRun) -> usize {
                 detected = None;
             }
         }
-        assert_eq!(split.progress.detected, detected, "seed {}", run.result.seed);
+        assert_eq!(split.progress.detected, detected, "seed {}", run.seed);
         if let (Some(merged), Some((_, cut))) =
             (split.healed.zip(split.progress.merged), during.last())
         {

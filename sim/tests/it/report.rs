@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use uwasa_core::config::{Config, Options, TimerPhase};
 use uwasa_core::trace::MemberState;
+use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase};
 use uwasa_sim_engine::results::metrics::{
     ConvergencePoint, CoordinateErrors, CoordinateSample, Departure, EventSpread, FalseFailure,
     QuerySpread, Replies, SeedResult, Totals, Verdict,
 };
 use uwasa_sim_engine::results::outcome::Timing;
-use uwasa_sim_engine::results::{PoolRun, PoolSummary};
 use uwasa_sim_report::save_pool;
 use uwasa_sim_scenario::{
-    Datacenter, Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network,
-    NodeSpec, OnDisk, Scenario, Start, Work, WorkKind,
+    Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network, NodeSpec,
+    OnDisk, Scenario, Start, Work, WorkKind,
 };
 
 const SECOND: Nanos = 1_000_000_000;
@@ -66,6 +66,12 @@ fn scenario(name: &str, nodes: u32, loss_ppm: u32) -> Scenario {
         tags: uwasa_core::tags::Tags::new(),
         claim: None,
     };
+    let network = Network {
+        regions: vec!["all".into()],
+        links: vec![link(loss_ppm)],
+        bandwidth: 0,
+        receive_buffer: 0,
+    };
     Scenario {
         name: name.into(),
         file: format!("scenarios/{name}.toml").into(),
@@ -74,22 +80,8 @@ fn scenario(name: &str, nodes: u32, loss_ppm: u32) -> Scenario {
         text: "title = \"A cluster\"\n# <script>alert(1)</script> & more\n[[event]]\nname = \"deploy\"\n"
             .into(),
         config_hash: 0x0123_4567_89ab_cdef,
-        seeds: vec![1],
-        duration: 60 * SECOND,
-        nodes: (0..nodes).map(node).collect(),
-        start: Start::Warm,
-        config: config(TimerPhase::Random),
-        network: Network {
-            regions: vec!["all".into()],
-            links: vec![link(loss_ppm)],
-            bandwidth: 0,
-            receive_buffer: 0,
-        },
-        faults: Vec::new(),
-        workload: Vec::new(),
-        expects: Vec::new(),
-        unchecked: Vec::new(),
         series_bucket: SECOND / 2,
+        ..Scenario::new((0..nodes).map(node).collect(), config(TimerPhase::Random), network, 60 * SECOND)
     }
 }
 
@@ -98,17 +90,7 @@ fn seed_result(seed: u64) -> SeedResult {
         seed,
         trace_hash: seed.wrapping_mul(0x9E37_79B9_7F4A_7C15),
         totals: Totals { engine_events: 1_234_567, datagrams_sent: 4_321, ..Totals::default() },
-        events: Vec::new(),
-        queries: Vec::new(),
-        departures: Vec::new(),
-        coordinates: Vec::new(),
-        convergence: Vec::new(),
-        converged_at: None,
-        false_failures: Vec::new(),
-        bytes_per_node: Vec::new(),
-        verdicts: Vec::new(),
-        invariants: Vec::new(),
-        notes: Vec::new(),
+        ..SeedResult::default()
     }
 }
 
@@ -169,7 +151,7 @@ fn fault(at: f64, kind: FaultKind) -> Fault {
 
 fn event_work(at: f64, name: &str) -> Work {
     let kind = WorkKind::Event { from: None, name: name.into(), payload: Vec::new() };
-    Work { at: nanos(at), kind }
+    Work { at: nanos(at), kind, is_flagged: false }
 }
 
 fn cold(nodes: u32, stagger: Nanos) -> Start {
@@ -187,13 +169,17 @@ fn demo(name: &str, nodes: u32, seeds: u64, loss: f64) -> (Scenario, Vec<SeedRes
     ];
     scenario.start = cold(nodes, 0);
     let leave_work = WorkKind::Leave { nodes: vec![4], exit_after: 0 };
-    scenario.workload =
-        vec![event_work(15.0, "deploy"), Work { at: 50 * SECOND, kind: leave_work }];
+    scenario.workload = vec![
+        event_work(15.0, "deploy"),
+        Work { at: 50 * SECOND, kind: leave_work, is_flagged: false },
+    ];
     scenario.expects = vec![
         Expect {
             line: 31,
             reason: "the transmit budget leaves a straggler now and then".into(),
             seeds_ppm: 950_000,
+            of_reachable: false,
+            after_last_fault: false,
             kind: ExpectKind::EventCoverage {
                 event: "deploy".into(),
                 coverage_ppm: 950_000,
@@ -205,6 +191,8 @@ fn demo(name: &str, nodes: u32, seeds: u64, loss: f64) -> (Scenario, Vec<SeedRes
             line: 38,
             reason: String::new(),
             seeds_ppm: 1_000_000,
+            of_reachable: false,
+            after_last_fault: false,
             kind: ExpectKind::Detected {
                 node: 2,
                 state: MemberState::Dead,
@@ -258,12 +246,11 @@ fn write_timed(
     timing: &Timing,
     folder: &Folder,
 ) -> Vec<PathBuf> {
-    let mut runs = Vec::from_iter(results.iter().cloned().map(PoolRun::from));
+    let mut runs = results.to_vec();
     for run in &mut runs {
-        run.recovery.told_by_sick = vec![false; run.result.false_failures.len()];
+        run.recovery.told_by_sick = vec![false; run.false_failures.len()];
     }
-    let datacenter = Datacenter::plain(scenario.clone());
-    save_pool(&PoolSummary::new(&datacenter, runs, timing), &[], &folder.0).unwrap()
+    save_pool(&PoolSummary::new(scenario, runs, timing), &[], &folder.0).unwrap()
 }
 
 fn write(scenario: &Scenario, results: &[SeedResult], folder: &Folder) -> Vec<PathBuf> {
@@ -333,6 +320,8 @@ fn summary_of_a_tiny_run() {
         line: 7,
         reason: "one of two seeds is enough".into(),
         seeds_ppm: 500_000,
+        of_reachable: false,
+        after_last_fault: false,
         kind: ExpectKind::EventCoverage {
             event: "deploy".into(),
             coverage_ppm: 1_000_000,

@@ -42,7 +42,7 @@ fn compare(text: &str, seed: u64) -> Option<[SeedResult; 2]> {
         let mut changes = Digest::new();
         let observer = Box::new(Changes(&mut changes));
         let run = Simulation::observed(&spec, seed, &Options::default(), Some(observer)).finish();
-        let result = run.into_root().result;
+        let result = run.into_root();
         let totals = Totals { datagram_bytes: 0, stream_bytes: 0, ..result.totals };
         // That invariant needs exact bytes.
         let invariants =
@@ -127,10 +127,10 @@ fn small_worlds_and_those_that_read_bytes_have_exact_ones() {
 #[test]
 fn neither_checkers_nor_jobs_change_a_sampled_run_and_it_says_what_is_estimated() {
     let spec = short(200, "fault = [{ at = '1s', partition = [0.5, 0.5] }]");
-    let unchecked = run(&spec, 1, &Options::unchecked()).into_root().result;
+    let unchecked = run(&spec, 1, &Options::unchecked()).into_root();
     let runs =
         run_seeds(&spec, None, &[1, 2], 2, Some(100), &Progress::default()).expect("no panic");
-    let checked = &runs[0].root().result;
+    let checked = &runs[0].root();
     assert_eq!(unchecked.trace_hash, checked.trace_hash);
     assert!(checked.notes[0].contains("config.exact_bytes"), "{:?}", checked.notes);
 }
@@ -153,7 +153,7 @@ fn the_planted_bugs_are_found_with_sampled_bytes_and_observers() {
         );
         let spec = Spec::parse(&text, file.as_ref(), &sets).expect("a scenario");
         assert!(spec.root().samples_bytes(), "{name}");
-        let all = run(&spec, 1, &Options::default()).into_root().result.invariants;
+        let all = run(&spec, 1, &Options::default()).into_root().invariants;
         all.iter().all(|it| it.standing != Standing::Fail)
     });
     assert_eq!(Vec::from_iter(missed), [""; 0]);

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use uwasa_sim_scenario::{Cycle, Datacenter, FaultKind, OnDisk, Spec};
+use uwasa_sim_scenario::{Cycle, FaultKind, OnDisk, Scenario, Spec};
 
 const HEAD: &str = "title = \"T\"\nnodes = 9\nduration = \"60s\"\n\n";
 
@@ -12,7 +12,7 @@ fn errors(text: &str) -> String {
         .to_string()
 }
 
-fn read(text: &str) -> Datacenter {
+fn read(text: &str) -> Scenario {
     Spec::parse(&format!("{HEAD}{text}"), Path::new("scenarios/x.toml"), &[])
         .unwrap_or_else(|errors| panic!("{errors}"))
         .root()

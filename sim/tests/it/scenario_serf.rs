@@ -4,13 +4,13 @@ use std::path::Path;
 
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_scenario::{
-    Answer, Datacenter, ExpectKind, FaultKind, KeyVerb, OnDisk, Spec, WorkKind,
+    Answer, ExpectKind, FaultKind, KeyVerb, OnDisk, Scenario, Spec, WorkKind,
 };
 
 const S: u64 = 1_000_000_000;
 const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
 
-fn read(text: &str) -> Datacenter {
+fn read(text: &str) -> Scenario {
     let text = format!("title = \"T\"\nduration = \"60s\"\n{text}");
     Spec::parse(&text, Path::new("scenarios/x.toml"), &[]).expect("a scenario").root().clone()
 }

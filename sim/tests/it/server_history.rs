@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::history::{Document, LIMIT, leaders};
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::metrics::servers::{Act, Ballot, End, Role, ServerHistory, State};
 use uwasa_sim_report::why::leaders::WhyLeader;
 use uwasa_sim_scenario::Spec;
@@ -31,7 +31,7 @@ fn scenario(text: &str) -> Spec {
 }
 
 fn recorded(scenario: &Spec, limit: usize) -> (Document, Option<ServerHistory>) {
-    let PoolRun { history, writes, .. } = record(scenario, 1, limit);
+    let SeedResult { history, writes, .. } = record(scenario, 1, limit);
     (history.expect("a history was asked for"), writes.and_then(|it| it.history))
 }
 

@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use uwasa_sim_engine::check::Standing;
-use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::metrics::{SeedResult, Writes};
 use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
@@ -22,8 +21,9 @@ fn scenario(text: &str) -> Spec {
 }
 
 fn go(scenario: &Spec, seed: u64) -> (SeedResult, Writes) {
-    let PoolRun { result, writes, .. } = run_pool(scenario, seed);
-    (result, writes.expect("it has servers"))
+    let mut result = run_pool(scenario, seed);
+    let writes = result.writes.take().expect("it has servers");
+    (result, writes)
 }
 
 /// Name and first break of every invariant that is broken.

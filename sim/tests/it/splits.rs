@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use uwasa_sim_engine::check::Standing;
-use uwasa_sim_engine::results::PoolRun;
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_scenario::Spec;
 
@@ -11,24 +11,24 @@ use crate::program::{folder, sim, text};
 const LIVENESS: [&str; 3] = ["convergence", "detection", "dissemination"];
 const LIBRARY: &str = include_str!("../../../scenarios/2000-nodes-split.toml");
 
-fn go(rest: &str) -> PoolRun {
+fn go(rest: &str) -> SeedResult {
     run(&Spec::of(&format!("title = 't'\n{rest}")), 1, &Options::default()).into_root()
 }
 
 /// The library's scenario with 30 nodes.
-fn small(sets: &[&str]) -> PoolRun {
+fn small(sets: &[&str]) -> SeedResult {
     let fixed = ["nodes=30", "work[1].from=host30", "expect=[]"];
     let sets = Vec::from_iter(fixed.iter().chain(sets).map(ToString::to_string));
     let spec = Spec::parse(LIBRARY, "t.toml".as_ref(), &sets).expect("a valid scenario");
     run(&spec, 1, &Options::default()).into_root()
 }
 
-fn verdict<'a>(run: &'a PoolRun, name: &str) -> &'a uwasa_sim_engine::check::Invariant {
-    run.result.invariants.iter().find(|it| it.name == name).expect("it applies")
+fn verdict<'a>(run: &'a SeedResult, name: &str) -> &'a uwasa_sim_engine::check::Invariant {
+    run.invariants.iter().find(|it| it.name == name).expect("it applies")
 }
 
 /// The share of the node time in which `convergence` was off, and why.
-fn off(run: &PoolRun) -> Vec<(&'static str, f64)> {
+fn off(run: &SeedResult) -> Vec<(&'static str, f64)> {
     let all = run.excuses.shares().into_iter().filter(|it| it.invariant == "convergence");
     all.map(|it| (it.reason, (it.share * 1e3).round() / 1e3)).collect()
 }

@@ -9,7 +9,7 @@ fn needs_own_rules(seeds: u64, text: &str) {
     for (rules, is_met) in [("uwasa", true), ("serf", false)] {
         let spec = Spec::of(&format!("title = 't'\nconfig.rules = '{rules}'\n{text}"));
         let miss = (1..=seeds).find_map(|seed| {
-            let result = run(&spec, seed, &Options::default()).into_root().result;
+            let result = run(&spec, seed, &Options::default()).into_root();
             let broken = result.invariants.iter().find(|it| it.standing == Standing::Fail);
             assert!(broken.is_none(), "{rules}, seed {seed}: {broken:?}");
             result.verdicts.into_iter().find(|it| !it.held)

@@ -204,7 +204,7 @@ fn a_stepwise_simulation_draws_the_faults_of_its_seed() {
     let mut stepwise = Simulation::new(&drawn, 2, &Options::unchecked());
     stepwise.run_until(spec.root().duration);
     let whole = run(&spec, 2, &Options::unchecked());
-    assert_eq!(stepwise.totals().datagrams_sent, whole.root().result.totals.datagrams_sent);
+    assert_eq!(stepwise.totals().datagrams_sent, whole.root().totals.datagrams_sent);
 }
 
 #[test]

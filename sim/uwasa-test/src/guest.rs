@@ -18,7 +18,7 @@ use uwasa_sim_engine::net::Power;
 use uwasa_sim_engine::world::Setup;
 use uwasa_sim_engine::world::application::Context;
 use uwasa_sim_engine::world::guest::{Action, Checked, Guest, Notice};
-use uwasa_sim_scenario::{Claimed, Fault, Nanos, NodeIndex, Scenario, Variant, WorkKind};
+use uwasa_sim_scenario::{Claimed, Fault, FaultKind, Nanos, NodeIndex, Scenario, WorkKind};
 
 use crate::arrivals::{self, Arrivals};
 use crate::calls::Call;
@@ -123,9 +123,9 @@ impl<A: Application> Hosts<A> {
             (host, None)
         };
         let (hosts, apps) = (0..).take(scenario.nodes.len()).map(host).unzip();
-        let offsets = setup.variants.iter().filter_map(|(index, it)| {
-            let Variant::WallClock(offset) = *it else { return None };
-            Some((scenario.faults[*index as usize].clone(), offset))
+        let offsets = scenario.faults.iter().filter_map(|fault| {
+            let FaultKind::WallClock { offset, .. } = fault.kind else { return None };
+            Some((fault.clone(), offset))
         });
         let (ready, timers, profiles, warm, panic) = Default::default();
         Self {

@@ -8,7 +8,7 @@ use uwasa_sim_engine::check::ServerCheckers;
 use uwasa_sim_engine::run::plugin::{Federated, Plugin};
 use uwasa_sim_engine::world::guest::Guest;
 use uwasa_sim_engine::world::{Setup, World, application};
-use uwasa_sim_scenario::{Datacenter, Spec};
+use uwasa_sim_scenario::{Scenario, Spec};
 
 use crate::design::Design;
 use crate::guest::Hosts;
@@ -35,11 +35,7 @@ impl<A: Application> Plugin for Plan<'_, A> {
         None
     }
 
-    fn checkers(
-        &self,
-        _: &Datacenter,
-        _: &dyn Fn(&str) -> bool,
-    ) -> Option<Box<dyn ServerCheckers>> {
+    fn checkers(&self, _: &Scenario, _: &dyn Fn(&str) -> bool) -> Option<Box<dyn ServerCheckers>> {
         None
     }
 

@@ -110,7 +110,7 @@ impl<A: Application> Runner<'_, A> {
         let plan = Plan { journal: is_violated.then(|| Arc::clone(journal)), ..self.plan() };
         let again =
             run(summary.spec, result.seed, &Options { plugin: Some(&plan), ..Options::default() });
-        if again.root().result.trace_hash != result.trace_hash {
+        if again.root().trace_hash != result.trace_hash {
             return Some(violation(DETERMINISM, result.seed, 0, NOT_DETERMINISTIC, text));
         }
         let all = result.invariants.iter().filter_map(|it| Some((it.name, it.first.as_ref()?)));

@@ -215,7 +215,7 @@ fn both_sides(
         sides.push(batch.runs(spec, &seeds, console)?.0);
     }
     let finished =
-        |side: &[Run]| side.iter().map(|it| it.root().result.seed).collect_tree::<BTreeSet<u64>>();
+        |side: &[Run]| side.iter().map(|it| it.root().seed).collect_tree::<BTreeSet<u64>>();
     let both = &finished(&sides[0]) & &finished(&sides[1]);
     let seeds: Vec<u64> = seeds.into_iter().filter(|seed| both.contains(seed)).collect();
     if seeds.is_empty() {
@@ -224,7 +224,7 @@ fn both_sides(
     }
     let mut compared = names.map(compare::Side::new);
     for ((side, runs), spec) in compared.iter_mut().zip(sides).zip(scenarios) {
-        let paired = runs.into_iter().filter(|it| both.contains(&it.root().result.seed));
+        let paired = runs.into_iter().filter(|it| both.contains(&it.root().seed));
         paired.for_each(|run| side.add(&RunRow::of(spec, run)));
     }
     Ok(Compared::new(compared, seeds, scenarios.iter().find_map(|it| it.shared_draws_warning())))

@@ -56,7 +56,7 @@ pub(super) fn overlay(args: &OverlayArgs, program: &Program, console: &mut Conso
     let seeds = args.seeds.as_ref().map_or(scenario.seeds.as_slice(), |seeds| &seeds.0);
     let results: Vec<_> = match batch.runs(&configured.spec, seeds, console) {
         Ok((runs, _)) if runs.is_empty() => return Exit::Met,
-        Ok((runs, _)) => runs.into_iter().map(|it| it.into_root().result).collect(),
+        Ok((runs, _)) => runs.into_iter().map(|it| it.into_root()).collect(),
         Err(exit) => return exit,
     };
     match overlay::draw(scenario, &results, &measured, &args.out) {

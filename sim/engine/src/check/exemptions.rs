@@ -114,7 +114,8 @@ impl Exemptions {
     pub(super) fn on_fault(&mut self, index: u32, kind: &FaultKind, begins: bool, at: Nanos) {
         let nature = kind.nature();
         // After a jump, a clock measures intervals correctly again.
-        let is_steady = matches!(kind, FaultKind::Clock { drift_ppm, .. } if drift_ppm.unsigned_abs() <= DRIFT_PPM_MAX);
+        let is_steady = matches!(kind, FaultKind::Clock { drift_ppm, .. } if drift_ppm.unsigned_abs() <= DRIFT_PPM_MAX)
+            || matches!(kind, FaultKind::WallClock { .. });
         if self.open.remove(&index).is_some_and(|since| at - since >= SPLIT_MIN) {
             self.healed_at = at;
         }

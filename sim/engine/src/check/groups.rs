@@ -244,7 +244,7 @@ fault = [
 ";
 
     fn standing(text: &str) -> Standing {
-        let all = run(&Spec::of(text), 1, &Options::default()).into_root().result.invariants;
+        let all = run(&Spec::of(text), 1, &Options::default()).into_root().invariants;
         all.iter().find(|it| it.name == "convergence").expect("it applies").standing
     }
 

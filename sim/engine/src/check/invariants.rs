@@ -22,11 +22,11 @@ mod resurrection;
 mod self_view;
 mod tombstone;
 
-use uwasa_sim_scenario::Datacenter;
+use uwasa_sim_scenario::Scenario;
 
 use super::{GossipChecker, model};
 
-pub(super) fn checker(name: &str, scenario: &Datacenter) -> Box<dyn GossipChecker> {
+pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker> {
     match name {
         "incarnation" => Box::<incarnation::Checker>::default(),
         "edges" => Box::<edges::Checker>::default(),

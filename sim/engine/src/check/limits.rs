@@ -163,7 +163,7 @@ mod tests {
             format!("title = \"t\"\nnodes = {nodes}\nduration = \"9s\"\nconfig = {config}\n");
         Limits::of(
             &Spec::parse(&text, Path::new("t.toml"), &[])
-                .map(|it| it.root().scenario.clone())
+                .map(|it| it.root().clone())
                 .expect("a valid scenario"),
         )
     }

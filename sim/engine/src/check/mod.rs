@@ -33,7 +33,7 @@ mod views;
 use uwasa_core::rng::Rng;
 use uwasa_core::trace::Trace;
 use uwasa_sim_scenario::invariants::{Definition, INVARIANTS, Scope};
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
 use crate::observer::Io;
@@ -282,7 +282,7 @@ pub fn names() -> Vec<&'static str> {
 }
 
 /// The names of those that apply to a datacenter. For the WAN pool, those of the whole federation.
-pub fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
+pub fn names_for(datacenter: &Scenario) -> Vec<&'static str> {
     let applies = |scope| match scope {
         Scope::Gossip | Scope::Pairs => true,
         Scope::Cuts => datacenter.has_cuts(),
@@ -299,7 +299,7 @@ pub fn names_for(datacenter: &Datacenter) -> Vec<&'static str> {
 }
 
 /// A copy of a node cannot take the sampled bytes of a large world.
-fn is_buggified(datacenter: &Datacenter) -> bool {
+fn is_buggified(datacenter: &Scenario) -> bool {
     (datacenter.buggify || datacenter.buggify_driver) && !datacenter.samples_bytes()
 }
 
@@ -309,7 +309,7 @@ pub fn statement_of(name: &str) -> &'static str {
 }
 
 /// The hosts that the model follows, or would if it were on.
-pub(crate) fn modelled_hosts(datacenter: &Datacenter, rng: &mut Rng) -> Vec<NodeIndex> {
+pub(crate) fn modelled_hosts(datacenter: &Scenario, rng: &mut Rng) -> Vec<NodeIndex> {
     sample::Sample::of(datacenter, rng);
     model::hosts(datacenter, rng)
 }
@@ -362,7 +362,7 @@ impl std::fmt::Debug for Invariants {
 impl Invariants {
     /// All that apply and that the scenario does not exclude. The observers of a large world are drawn from `rng`.
     pub(crate) fn of(
-        datacenter: &Datacenter,
+        datacenter: &Scenario,
         servers: Option<Box<dyn ServerCheckers>>,
         rng: &mut Rng,
     ) -> Self {
@@ -373,7 +373,7 @@ impl Invariants {
     }
 
     pub fn only(
-        datacenter: &Datacenter,
+        datacenter: &Scenario,
         servers: Option<Box<dyn ServerCheckers>>,
         wanted: &dyn Fn(&str) -> bool,
     ) -> Self {

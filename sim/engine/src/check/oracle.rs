@@ -34,7 +34,7 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
 use uwasa_core::trace::{Cause, MemberState, MemberStatus, Trace};
-use uwasa_sim_scenario::{Datacenter, ExpectKind, Fault, Nanos, NodeIndex, Scenario, Start};
+use uwasa_sim_scenario::{ExpectKind, Fault, Nanos, NodeIndex, Scenario, Start};
 
 use crate::fact::WorldView;
 use crate::net::Fabric;
@@ -75,7 +75,7 @@ pub struct Sighting {
 
 /// Single numbers that the oracle measures. They reach the table of metrics as `run.scalars`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Scalars {
+pub struct Scalars {
     pub(crate) converged_at: Option<Nanos>,
     /// The end of the last fault that this seed has drawn.
     pub(crate) last_fault: Option<Nanos>,
@@ -159,7 +159,7 @@ impl Oracle {
         this
     }
 
-    pub(crate) fn of(datacenter: &Datacenter, rng: &mut Rng) -> Self {
+    pub(crate) fn of(datacenter: &Scenario, rng: &mut Rng) -> Self {
         let late = Vec::from_iter(datacenter.arrivals.keys().copied());
         let boots = match datacenter.start {
             Start::Cold { .. } => datacenter.members().len() - late.len(),

@@ -3,7 +3,7 @@
 use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 use uwasa_sim_base::NodeSet;
-use uwasa_sim_scenario::{Datacenter, NodeIndex, Scenario};
+use uwasa_sim_scenario::{NodeIndex, Scenario};
 
 use super::oracle::groups;
 
@@ -16,7 +16,7 @@ const OBSERVERS_MIN: usize = 16;
 const SAMPLED_NODES_MAX: usize = 250;
 
 /// How many observers a sample of this scenario has; `None`: all nodes are observers.
-pub fn sample_len(datacenter: &Datacenter) -> Option<usize> {
+pub fn sample_len(datacenter: &Scenario) -> Option<usize> {
     if datacenter.samples_bytes() {
         len_of(datacenter, SAMPLED_NODES_MAX, SAMPLED_NODES_MAX.pow(2))
     } else {
@@ -38,7 +38,7 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    pub(super) fn of(datacenter: &Datacenter, rng: &mut Rng) -> Self {
+    pub(super) fn of(datacenter: &Scenario, rng: &mut Rng) -> Self {
         Self::draw(datacenter, sample_len(datacenter), rng)
     }
 

@@ -8,7 +8,7 @@ use uwasa_core::pool::{NodeId, ProfileId};
 use uwasa_core::trace::{
     Accusation, Cause, EventPath, IntentKind, MemberState, MemberStatus, ProbeOutcome, Trace,
 };
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Spec};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Spec};
 
 use super::{Invariant, Invariants, Standing};
 use crate::fact::{End, Fact, Moment, WorldView};
@@ -19,13 +19,13 @@ use crate::world::{Setup, World};
 /// One checker, and a small warm world whose time does not advance.
 pub(super) struct Stand {
     world: World<'static>,
-    scenario: &'static Datacenter,
+    scenario: &'static Scenario,
     invariants: Option<Invariants>,
     verdict: Option<Invariant>,
     at: Nanos,
 }
 
-fn scenario(nodes: usize, seconds: u64, rest: &str) -> &'static Datacenter {
+fn scenario(nodes: usize, seconds: u64, rest: &str) -> &'static Scenario {
     let config = "config.snapshot = true";
     let text = format!(
         "title = \"t\"\nnodes = {nodes}\nduration = \"{seconds}s\"\nstart = \"warm\"\n{config}\n{rest}"
@@ -33,13 +33,13 @@ fn scenario(nodes: usize, seconds: u64, rest: &str) -> &'static Datacenter {
     Box::leak(Box::new(Spec::of(&text))).root()
 }
 
-fn start(datacenter: &'static Datacenter, options: &Options<'_>) -> World<'static> {
-    monitor::start(datacenter, Setup::new(datacenter, 1, 0), options, None)
+fn start(datacenter: &'static Scenario, options: &Options<'_>) -> World<'static> {
+    monitor::start(Setup::new(datacenter, 1, 0), options, None)
 }
 
 /// A checker that is told another scenario than the one that runs.
 struct Misinformed {
-    scenario: &'static Datacenter,
+    scenario: &'static Scenario,
     invariants: Invariants,
     verdict: Sender<Invariant>,
 }
@@ -66,13 +66,13 @@ impl Stand {
     /// A real run of the scenario `text`, in which the nodes also have the top-level keys `secret`. The checker does not know of
     /// those, so a setting that turns a rule off acts as a bug of the product.
     pub(super) fn with_secret(name: &str, text: &str, secret: &str) -> Self {
-        let [scenario, real]: [&'static Datacenter; 2] = ["", secret]
+        let [scenario, real]: [&'static Scenario; 2] = ["", secret]
             .map(|keys| Box::leak(Box::new(Spec::of(&format!("{keys}\n{text}")))).root());
         let (invariants, (verdict, verdicts)) =
             (Invariants::only(scenario, None, &|it| it == name), channel());
         let checker = Box::new(Misinformed { scenario, invariants, verdict });
         let mut world =
-            monitor::start(real, Setup::new(real, 1, 0), &Options::unchecked(), Some(checker));
+            monitor::start(Setup::new(real, 1, 0), &Options::unchecked(), Some(checker));
         world.run_until(real.duration);
         monitor::finish(world, real, 1);
         let (world, verdict) = (start(scenario, &Options::unchecked()), verdicts.try_recv());
@@ -96,7 +96,7 @@ impl Stand {
         Self::of(name, world, scenario)
     }
 
-    fn of(name: &str, world: World<'static>, scenario: &'static Datacenter) -> Self {
+    fn of(name: &str, world: World<'static>, scenario: &'static Scenario) -> Self {
         let invariants = Some(Invariants::only(scenario, None, &|it| it == name));
         let mut stand = Self { world, scenario, invariants, verdict: None, at: 0 };
         for node in 0..scenario.members_len() {
@@ -112,7 +112,7 @@ impl Stand {
         let scenario = scenario(3, seconds, rest);
         let mut world = start(scenario, &Options::default());
         world.run_until(scenario.duration);
-        let verdicts = monitor::finish(world, scenario, 1).result.invariants;
+        let verdicts = monitor::finish(world, scenario, 1).invariants;
         let verdict = verdicts.into_iter().find(|it| it.name == name);
         Self {
             world: start(scenario, &Options::unchecked()),

@@ -3,7 +3,7 @@
 use uwasa_sim_base::reached;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use super::metrics::{EventSpread, Membership, SeedResult};
+use super::metrics::{EventSpread, SeedResult};
 
 pub struct CutEvent<'a> {
     pub event: &'a EventSpread,
@@ -16,7 +16,8 @@ pub struct CutEvent<'a> {
 }
 
 /// Those of one run, in order of sending.
-pub fn cut_events<'a>(result: &'a SeedResult, membership: &Membership) -> Vec<CutEvent<'a>> {
+pub fn cut_events(result: &SeedResult) -> Vec<CutEvent<'_>> {
+    let membership = &result.membership;
     let Some(cuts) = &membership.splits else { return Vec::new() };
     let mut all = Vec::new();
     let events = result.events.iter().zip(&membership.senders);

@@ -17,7 +17,7 @@ use crate::results::member_lists::MemberLists;
 use crate::results::metrics::Verdict;
 use crate::results::outcome::state_word;
 use uwasa_sim_base::{PPM, nanos_text, quota};
-use uwasa_sim_scenario::{Datacenter, ExpectKind, Nanos, NodeIndex, Scenario};
+use uwasa_sim_scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
 
 pub use writes::judge_servers;
 
@@ -95,8 +95,6 @@ pub struct Checks {
     /// Of each expectation, how many of its events or departures met it.
     met: Vec<u32>,
     missed: Vec<Missed>,
-    /// The expectations that count only the nodes which the sender could reach.
-    of_reachable: Vec<usize>,
     /// In a real run, these stand in for the nodes.
     pub(crate) lists: Option<MemberLists>,
 }
@@ -121,7 +119,6 @@ impl Checks {
             times: vec![Vec::new(); scenario.expects.len()],
             met: vec![0; scenario.expects.len()],
             missed: Vec::new(),
-            of_reachable: Vec::new(),
             lists: None,
         };
         for (expect, spec) in scenario.expects.iter().enumerate() {
@@ -145,10 +142,6 @@ impl Checks {
             this.add(Due { at, expect, item: 0 });
         }
         this
-    }
-
-    pub(crate) fn of(datacenter: &Datacenter) -> Self {
-        Self { of_reachable: datacenter.of_reachable.clone(), ..Self::new(datacenter) }
     }
 
     /// The next moment at which something is judged. What happens at that moment itself still counts.
@@ -212,7 +205,7 @@ impl Checks {
     pub fn judge_until(&mut self, until: Nanos, evidence: Evidence<'_>) {
         while let Some(due) = self.dues.first().copied().filter(|due| due.at <= until) {
             self.dues.remove(&due);
-            let of_reachable = self.of_reachable.contains(&due.expect);
+            let of_reachable = evidence.scenario.expects[due.expect].of_reachable;
             let views = self.lists.as_ref().map_or(Views::Nodes(evidence.nodes), Views::Lists);
             let verdict = judge(due, of_reachable, evidence, views);
             self.met[due.expect] += u32::from(verdict.held);

@@ -1,16 +1,15 @@
 //! Judges `figure`, the expectation on any entry of the table of metrics.
 
 use uwasa_sim_base::trimmed;
-use uwasa_sim_scenario::{Datacenter, FigureBound};
+use uwasa_sim_scenario::{FigureBound, Scenario};
 
-use super::PoolRun;
 use super::metric_table::{Metric, Values};
 use super::metrics::{SeedResult, Verdict};
 use super::outcome::{ExpectOutcome, figure, tally};
 use super::statistic::Sample;
 
 /// The position of the first such verdict: they come last.
-fn first(pool: &Datacenter) -> usize {
+fn first(pool: &Scenario) -> usize {
     pool.expectations() - pool.figure_bounds.len()
 }
 
@@ -19,7 +18,7 @@ fn amount(value: f64, metric: &Metric) -> String {
 }
 
 /// Sets these verdicts of a run from its present figures.
-pub fn judge(pool: &Datacenter, run: &mut PoolRun) {
+pub fn judge(pool: &Scenario, run: &mut SeedResult) {
     for (index, bound) in (first(pool)..).zip(&pool.figure_bounds) {
         let metric = Metric::named(bound.name);
         let (held, measured) = match Values::of(pool, run).sample(metric) {
@@ -27,13 +26,13 @@ pub fn judge(pool: &Datacenter, run: &mut PoolRun) {
             Sample::Never => (false, "never".into()),
             Sample::Absent => (false, "not measured: the run has no such figure".into()),
         };
-        run.result.verdicts.truncate(index);
-        run.result.verdicts.push(Verdict { held, measured, at: None });
+        run.verdicts.truncate(index);
+        run.verdicts.push(Verdict { held, measured, at: None });
     }
 }
 
 pub(super) fn outcomes(
-    pool: &Datacenter,
+    pool: &Scenario,
     results: &[SeedResult],
     values: &[Values],
 ) -> Vec<ExpectOutcome> {

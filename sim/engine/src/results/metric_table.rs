@@ -11,11 +11,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::{count, seconds};
-use uwasa_sim_scenario::{Datacenter, Measure, Nanos, Scale};
+use uwasa_sim_scenario::{Measure, Nanos, Scale, Scenario};
 
-use super::PoolRun;
 use super::cut_events::cut_events;
-use super::metrics::{QuerySpread, Replies, Split};
+use super::metrics::{QuerySpread, Replies, SeedResult, Split};
 use super::query_names::Share;
 use super::statistic::{Sample, Statistic};
 use crate::observer::Protocol;
@@ -30,13 +29,13 @@ macro_rules! metrics {
 
 metrics! {
     CONVERGED_AT = metric("converged_at", "Time to first convergence", Unit::Seconds,
-        |_, run| run.scalars.converged_at.map(seconds)).placed();
+        |_, run| run.converged_at.map(seconds)).placed();
     LAST_FAULT = metric("last_fault", "End of the last fault", Unit::Seconds,
         last_fault).placed();
     RECOVERY = metric("whole_again", "Time to converge after the last fault", Unit::Seconds,
         |_, run| run.recovery.whole_again.map(seconds)).only_with(LAST_FAULT).placed();
     FALSE_FAILURES = metric("false_failures", "False positives (live, reachable nodes declared dead)", Unit::Count,
-        |_, run| Some(count(run.result.false_failures.len()))).placed();
+        |_, run| Some(count(run.false_failures.len()))).placed();
     BY_HEALTHY = metric("false_failures_by_healthy", "False positives by healthy observers", Unit::Count,
         |_, run| Some(count(run.recovery.false_failures_told_by(false)))).placed();
     BY_DEGRADED = metric("false_failures_by_sick", "False positives by degraded observers", Unit::Count,
@@ -46,17 +45,17 @@ metrics! {
     BYTE_RATE = metric("bytes_per_node_second", "Bytes sent per live node and second", Unit::BytesPerSecond,
         bytes_per_node_second).placed();
     BYTES = metric("bytes_per_node", "Bytes sent per live node", Unit::Mean,
-        |_, run| Some(run.result.bytes_per_node.iter().sum())).placed();
+        |_, run| Some(run.bytes_per_node.iter().sum())).placed();
     RTT_ERROR = metric("rtt_error", "RTT estimation error (median pair, last sample)", Unit::Percent,
-        |_, run| Some(100.0 * run.result.coordinates.last()?.own.p50)).placed();
+        |_, run| Some(100.0 * run.coordinates.last()?.own.p50)).placed();
     DATAGRAMS = metric("datagrams", "Datagrams sent", Unit::Count,
-        |_, run| Some(run.result.totals.datagrams_sent as f64)).placed();
+        |_, run| Some(run.totals.datagrams_sent as f64)).placed();
     PROBES_FAILED = metric("probes_failed", "Probe rounds that failed", Unit::Count,
-        |_, run| Some(run.result.totals.probes_failed as f64)).placed();
+        |_, run| Some(run.totals.probes_failed as f64)).placed();
     SUSPICIONS = metric("suspicions", "Suspicions started", Unit::Count,
-        |_, run| Some(run.result.totals.suspicions as f64)).placed();
+        |_, run| Some(run.totals.suspicions as f64)).placed();
     REFUTATIONS = metric("refutations", "Refutations", Unit::Count,
-        |_, run| Some(run.result.totals.refutations as f64)).placed();
+        |_, run| Some(run.totals.refutations as f64)).placed();
     FLAPS = metric("flaps", "flaps", Unit::Count, |_, run| Some(run.membership.flaps as f64));
     MEMBER_EVENTS = metric("member_events_per_node", "member events per node", Unit::Mean,
         |pool, run| Some(run.membership.member_events as f64 / count(pool.members().len())));
@@ -85,7 +84,7 @@ metrics! {
     LATE_VERDICTS = metric("late_verdicts", "late verdicts", Unit::Count,
         |_, run| run.membership.splits.as_ref().map(|_| run.membership.late_verdicts as f64)).optional();
     SPLIT_EVENTS = metric("split_events", "Events sent while a link was cut", Unit::Count,
-        |_, run| Some(count(cut_events(&run.result, &run.membership).len())).filter(|it| *it > 0.0)).optional().placed();
+        |_, run| Some(count(cut_events(run).len())).filter(|it| *it > 0.0)).optional().placed();
     SPLIT_DELIVERED = metric("split_delivered", "split delivered", Unit::Seconds,
         slowest_delivery).optional().only_with(SPLIT_EVENTS);
     GOSSIP_RATE = metric("gossip_bytes_per_second", "gossip traffic", Unit::BytesPerSecond,
@@ -102,29 +101,29 @@ metrics! {
         |_, run| Some(run.traffic.as_ref()?.server_peak() as f64)).optional();
 }
 
-fn last_fault(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
+fn last_fault(pool: &Scenario, run: &SeedResult) -> Option<f64> {
     if pool.draws_per_seed() { run.scalars.last_fault } else { pool.last_fault() }.map(seconds)
 }
 
-fn rate(pool: &Datacenter, bytes: u64) -> f64 {
+fn rate(pool: &Scenario, bytes: u64) -> f64 {
     bytes as f64 / seconds(pool.duration)
 }
 
 /// The replies to all queries, in percent of those that the matching live nodes owe.
-fn replied(run: &PoolRun, kind: fn(&QuerySpread) -> Option<&Replies>) -> Option<f64> {
-    Share::of(&mut run.result.queries.iter().filter_map(kind)).percent()
+fn replied(run: &SeedResult, kind: fn(&QuerySpread) -> Option<&Replies>) -> Option<f64> {
+    Share::of(&mut run.queries.iter().filter_map(kind)).percent()
 }
 
-fn splits(run: &PoolRun) -> &[Split] {
+fn splits(run: &SeedResult) -> &[Split] {
     run.membership.splits.as_ref().map_or(&[], |it| &it.splits)
 }
 
 /// Whether its network was repaired before the run ended.
-pub fn is_repaired(split: &Split, pool: &Datacenter) -> bool {
+pub fn is_repaired(split: &Split, pool: &Scenario) -> bool {
     split.has_sides && split.healed.is_some_and(|at| at < pool.duration)
 }
 
-fn healed(pool: &Datacenter, splits: &[Split]) -> Vec<Split> {
+fn healed(pool: &Scenario, splits: &[Split]) -> Vec<Split> {
     splits.iter().filter(|it| is_repaired(it, pool)).cloned().collect()
 }
 
@@ -133,14 +132,14 @@ fn missing(splits: &[Split], time: fn(&Split) -> Option<Nanos>) -> Option<f64> {
 }
 
 /// `None` also if a split that was not detected is still open, or has lasted longer than that.
-fn slowest_detection(run: &PoolRun, time: fn(&Split) -> Option<Nanos>) -> Option<f64> {
+fn slowest_detection(run: &SeedResult, time: fn(&Split) -> Option<Nanos>) -> Option<f64> {
     let slowest = splits(run).iter().filter_map(time).max()?;
     let mut missed = splits(run).iter().filter(|it| time(it).is_none());
     missed.all(|it| it.healed.is_some_and(|at| at - it.at <= slowest)).then(|| seconds(slowest))
 }
 
 /// `None` also if sides have stayed apart to the end, or for longer than that until the next split.
-fn slowest_merge(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
+fn slowest_merge(pool: &Scenario, run: &SeedResult) -> Option<f64> {
     let slowest = splits(run).iter().filter_map(|it| it.progress.merged).max()?;
     let nexts = splits(run).iter().skip(1).map(|it| it.at).chain([Nanos::MAX]);
     let mut missed = splits(run)
@@ -153,18 +152,18 @@ fn slowest_merge(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
 }
 
 /// `None` also if an event has missed a node to which it had a path.
-fn slowest_delivery(_: &Datacenter, run: &PoolRun) -> Option<f64> {
-    let times = cut_events(&run.result, &run.membership).into_iter().map(|it| it.time);
+fn slowest_delivery(_: &Scenario, run: &SeedResult) -> Option<f64> {
+    let times = cut_events(run).into_iter().map(|it| it.time);
     times.reduce(|one, other| Some(one?.max(other?)))?.map(seconds)
 }
 
-fn falsely_failed_nodes(_: &Datacenter, run: &PoolRun) -> Option<f64> {
-    let nodes: BTreeSet<_> = run.result.false_failures.iter().map(|it| &it.subject).collect_tree();
+fn falsely_failed_nodes(_: &Scenario, run: &SeedResult) -> Option<f64> {
+    let nodes: BTreeSet<_> = run.false_failures.iter().map(|it| &it.subject).collect_tree();
     Some(count(nodes.len()))
 }
 
-fn bytes_per_node_second(pool: &Datacenter, run: &PoolRun) -> Option<f64> {
-    let buckets = &run.result.bytes_per_node;
+fn bytes_per_node_second(pool: &Scenario, run: &SeedResult) -> Option<f64> {
+    let buckets = &run.bytes_per_node;
     let time = count(buckets.len()) * seconds(pool.series_bucket);
     (time > 0.0).then(|| buckets.iter().sum::<f64>() / time)
 }
@@ -175,7 +174,7 @@ pub fn walk(layout: &[&'static Metric]) -> Vec<&'static Metric> {
 }
 
 /// `None`: it never happened.
-type Read = fn(&Datacenter, &PoolRun) -> Option<f64>;
+type Read = fn(&Scenario, &SeedResult) -> Option<f64>;
 
 pub struct Metric {
     /// Its name in `table.csv` and `sim compare`. JSON adds `_s` to that of a time.
@@ -280,7 +279,7 @@ pub struct Values(pub Vec<(&'static Metric, Option<f64>)>);
 
 impl Values {
     /// Reads every metric.
-    pub fn of(pool: &Datacenter, run: &PoolRun) -> Self {
+    pub fn of(pool: &Scenario, run: &SeedResult) -> Self {
         let all = ALL.iter().map(|it| (*it, (it.read)(pool, run)));
         let is_due = |it: &Metric| it.only_with.is_some_and(|it| (it.read)(pool, run).is_some());
         Self(all.filter(|(it, value)| value.is_some() || !it.is_optional || is_due(it)).collect())

@@ -8,7 +8,13 @@ pub mod servers;
 mod writes;
 
 use serde::Serialize;
-use uwasa_sim_scenario::Nanos;
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
+
+use super::history::Document;
+use super::mass_failures::MassFailures;
+use super::traffic::Traffic;
+use crate::check::oracle::Scalars;
+use crate::check::{Excuses, RareStates};
 
 pub use crate::check::oracle::measurements::{
     Aftermath, ClusterSize, ConvergencePoint, CoordinateErrors, CoordinateSample, Departure,
@@ -22,20 +28,18 @@ pub(crate) use requests::Requests;
 pub use route::Route;
 pub use writes::Writes;
 
-/// Result of one seed.
-#[derive(Clone, Debug, Serialize)]
+/// What one seed measured in one datacenter, or in the WAN pool.
+#[derive(Clone, Debug, Default)]
 pub struct SeedResult {
     /// The seed.
     pub seed: u64,
     /// Running 64-bit xxh3 over every effect of every node in order: equal exactly when two runs did the same.
-    #[serde(serialize_with = "hex64")]
     pub trace_hash: u64,
     /// Engine and protocol totals.
     pub totals: Totals,
     /// One entry per sent user event, in order of sending.
     pub events: Vec<EventSpread>,
     /// One entry per query of the workload that was sent, in order of sending.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub queries: Vec<QuerySpread>,
     /// One entry per crash or leave of a node.
     pub departures: Vec<Departure>,
@@ -46,17 +50,40 @@ pub struct SeedResult {
     /// Declared dead although up and reachable.
     pub false_failures: Vec<FalseFailure>,
     /// Errors of the network coordinates over time; empty if they are off or the run is too short for them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub coordinates: Vec<CoordinateSample>,
     /// Mean bytes sent per live node in each bucket (datagrams and streams, wire payload without IP and UDP/TCP headers).
     pub bytes_per_node: Vec<f64>,
     /// Verdict for each expectation, in order of the scenario.
     pub verdicts: Vec<Verdict>,
     /// Verdict for each invariant; empty if nobody checked them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub invariants: Vec<Invariant>,
     /// Observations worth a sentence in the summary (wrong address announced, and the like).
     pub notes: Vec<String>,
+    /// Those of a WAN pool include its datacenters.
+    pub excuses: Excuses,
+    /// `None` without servers. Those of a WAN pool are those of its datacenters.
+    pub rare: Option<RareStates>,
+    pub scalars: Scalars,
+    /// The restarts that this seed has drawn; `None`: they are those of the scenario.
+    pub restarts: Option<Vec<(NodeIndex, Nanos)>>,
+    pub mass_failures: MassFailures,
+    pub recovery: Aftermath,
+    pub membership: Membership,
+    /// `None` without servers.
+    pub writes: Option<Writes>,
+    /// `None` without servers.
+    pub traffic: Option<Traffic>,
+    /// `None` unless it was recorded.
+    pub history: Option<Document>,
+}
+
+impl SeedResult {
+    /// Keeps what a summary must know of the faults that this seed has drawn.
+    pub fn note_faults(&mut self, drawn: &Scenario) {
+        self.scalars.last_fault = drawn.last_fault();
+        self.restarts = drawn.is_drawn().then(|| drawn.restarts());
+        self.notes.extend(drawn.draw_note().map(String::from));
+    }
 }
 
 /// Verdict on one expectation.
@@ -78,8 +105,4 @@ fn in_seconds<S: serde::Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     value.map(uwasa_sim_base::seconds).serialize(serializer)
-}
-
-fn hex64<S: serde::Serializer>(value: &u64, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&format!("{value:016x}"))
 }

@@ -22,5 +22,5 @@ mod summary;
 pub mod tally;
 pub(crate) mod traffic;
 
-pub use run::{PoolRun, Run};
+pub use run::Run;
 pub use summary::{PoolSummary, Summary};

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use uwasa_sim_base::{PPM, count, quantile_among, seconds, shell_word, sorted};
-use uwasa_sim_scenario::{Datacenter, Expect, ExpectKind, Nanos};
+use uwasa_sim_scenario::{Expect, ExpectKind, Nanos, Scenario};
 
 use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, Values};
 use crate::results::metrics::SeedResult;
@@ -257,7 +257,7 @@ impl Outcome {
 
     /// Judges `results` and their `values`, both in the order of the seeds.
     pub(crate) fn new(
-        scenario: &Datacenter,
+        scenario: &Scenario,
         results: &[SeedResult],
         values: &[Values],
         counts: &Counts<'_>,
@@ -319,20 +319,16 @@ pub fn misses_allowed(seeds: usize, seeds_ppm: u32) -> usize {
 }
 
 fn judge_expect(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     results: &[SeedResult],
     index: usize,
     expect: &Expect,
 ) -> ExpectOutcome {
-    let counted = if scenario.of_reachable.contains(&index) {
-        ", of those that the sender can reach"
-    } else {
-        ""
-    };
+    let counted = if expect.of_reachable { ", of those that the sender can reach" } else { "" };
     let figures = measure(results, index, &expect.kind);
     ExpectOutcome {
         place: scenario.place(expect.line),
-        expected: words::recovery_in_words(scenario, index)
+        expected: words::recovery_in_words(scenario, expect)
             .unwrap_or_else(|| expectation_in_words(scenario, &expect.kind) + counted),
         reason: expect.reason.clone(),
         measured: measured_in_words(results, index, figures.as_ref(), &expect.kind),
@@ -483,7 +479,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::results::metrics::{EventSpread, Totals, Verdict};
+    use crate::results::metrics::{EventSpread, Verdict};
 
     const TEXT: &str = "title = \"T\"\nnodes = 4\nduration = \"10s\"\n[[work]]\nat = \"1s\"\nevent = \"x\"\n\
                         [[expect]]\nevent_coverage = { event = \"x\", within = \"1s\" }\nseeds_share = 0.75\n";
@@ -493,7 +489,6 @@ mod tests {
         SeedResult {
             seed,
             trace_hash: seed,
-            totals: Totals::default(),
             events: vec![EventSpread {
                 name: "x".into(),
                 from: "host1".into(),
@@ -503,26 +498,20 @@ mod tests {
                 by_push_pull: 0,
                 packets_per_node: 1.0,
             }],
-            queries: Vec::new(),
-            departures: Vec::new(),
-            coordinates: Vec::new(),
-            convergence: Vec::new(),
-            converged_at: None,
-            false_failures: Vec::new(),
             bytes_per_node: vec![100.0, 300.0],
             verdicts: vec![Verdict {
                 held,
                 measured: format!("seed {seed} measured"),
                 at: delays.get(3).copied(),
             }],
-            invariants: Vec::new(),
             notes: vec![format!("host2 was late by 0.{seed} s, says host1")],
+            ..SeedResult::default()
         }
     }
 
     fn judged(results: &[SeedResult]) -> Outcome {
         let spec = uwasa_sim_scenario::Spec::parse(TEXT, Path::new("my file.toml"), &[]).unwrap();
-        let runs = results.iter().cloned().map(Into::into).collect();
+        let runs = results.to_vec();
         crate::results::PoolSummary::new(spec.root(), runs, &Timing::default()).outcome
     }
 

@@ -9,7 +9,7 @@ use uwasa_sim_scenario::{Measure, Nanos, Scale, Start};
 
 use super::PoolSummary;
 use super::metric_table::{self as table, Metric, Unit};
-use super::metrics::{Membership, SeedResult, Writes};
+use super::metrics::{SeedResult, Writes};
 
 /// Why an invariant is not checked in a real run.
 pub const NEEDS_INSIDE: &str = "not checked, because a real program does not show its inside";
@@ -213,10 +213,9 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<Figure> {
     let mut add = |label: String, unit, values: &mut dyn Iterator<Item = Option<f64>>| {
         all.push(Figure { label, unit, values: values.flatten().collect() });
     };
-    let seeds = || pool.results.iter().zip(&pool.memberships);
     for (permille, share) in [(500, "half of the"), (1_000, "all")] {
         let label = format!("an event reaches {share} nodes");
-        add(label, Unit::Latency, &mut seeds().map(|it| event_time(it, permille)));
+        add(label, Unit::Latency, &mut pool.results.iter().map(|it| event_time(it, permille)));
         for kind in ["crash", "leave"] {
             let of_seed = |result: &SeedResult| {
                 let all = result.departures.iter().filter(|it| it.kind == kind && it.observers > 0);
@@ -269,9 +268,9 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<Figure> {
 }
 
 /// The median time in which the events of one seed have reached a share of the nodes to which they had a path.
-fn event_time((result, membership): (&SeedResult, &Membership), permille: u32) -> Option<f64> {
+fn event_time(result: &SeedResult, permille: u32) -> Option<f64> {
     median(result.events.iter().enumerate().map(|(index, event)| {
-        let reachable = membership.reachable.get(index).and_then(Option::as_ref);
+        let reachable = result.membership.reachable.get(index).and_then(Option::as_ref);
         let (delays, audience) =
             reachable.map_or((&event.delays, event.audience), |it| (&it.delays, it.audience));
         time(reached(delays, audience, permille))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_sim_scenario::{Datacenter, Nanos, Servers};
+use uwasa_sim_scenario::{Nanos, Scenario, Servers};
 
 use crate::fact::{CallResult, RemoteCall, WanFact, WanPath};
 use crate::results::metrics::Route;
@@ -18,12 +18,12 @@ pub struct Routes {
 }
 
 impl Routes {
-    pub fn new(datacenters: &[Datacenter]) -> Self {
+    pub fn new(datacenters: &[Scenario]) -> Self {
         let groups = |plan: &Servers| {
             plan.remote.iter().map(|it| (it.datacenters.clone(), Route::default())).collect()
         };
         Self {
-            groups: datacenters.iter().filter_map(Datacenter::servers).map(groups).collect(),
+            groups: datacenters.iter().filter_map(Scenario::servers).map(groups).collect(),
             healed: BTreeMap::new(),
             failing: BTreeMap::new(),
         }

@@ -3,20 +3,19 @@
 use std::collections::BTreeMap;
 
 use uwasa_sim_base::{seconds, shell_word, sorted};
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Objective, Spec};
+use uwasa_sim_scenario::{Objective, Scenario, Spec};
 
+use super::Run;
 use super::history::Document;
-use super::mass_failures::MassFailures;
 use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
 use super::metrics::impact::LostLock;
-use super::metrics::{Aftermath, Membership, SeedResult};
+use super::metrics::{Membership, SeedResult};
 use super::outcome::{
     ExpectOutcome, InvariantOutcome, Note, Outcome, Quantiles, RouteFigures, SizeFigures, Timing,
     WriteFigures, size_in_words,
 };
 use super::real::RealRuns;
 use super::traffic::{self, Traffic};
-use super::{PoolRun, Run};
 use crate::check::{Excuse, Excuses};
 
 /// All finished seeds, in the shape of their [`Spec`].
@@ -29,11 +28,9 @@ pub struct Summary<'a> {
 
 /// All finished seeds of one datacenter, or of the WAN pool.
 pub struct PoolSummary<'a> {
-    pub scenario: &'a Datacenter,
+    pub scenario: &'a Scenario,
     /// The scenario with the faults of the seed that is shown, if each seed draws its own.
-    drawn: Option<Datacenter>,
-    /// For each seed, the restarts that it has drawn; empty if all seeds have those of the scenario.
-    pub drawn_restarts: Vec<Vec<(NodeIndex, Nanos)>>,
+    drawn: Option<Scenario>,
     pub results: Vec<SeedResult>,
     /// The same seeds under Serf's rules, if the scenario asks for the comparison.
     pub under_serf: Vec<SeedResult>,
@@ -46,15 +43,11 @@ pub struct PoolSummary<'a> {
     pub undecided: BTreeMap<&'static str, &'static str>,
     /// The metrics of each seed.
     pub values: Vec<Values>,
-    pub recoveries: Vec<Aftermath>,
-    pub memberships: Vec<Membership>,
     pub cluster_size: Vec<SizeFigures>,
     /// `None` without servers.
     pub writes: Option<WriteFigures>,
     /// For each seed, the most bytes that one server sent in each second; empty unless an expectation bounds that.
     pub server_peaks: Vec<Vec<u64>>,
-    /// For each seed, the nodes that have found by themselves that they may be cut off.
-    pub mass_failures: Vec<MassFailures>,
     /// In the root pool, the warning that all seeds share their draws. It is among the notes too.
     pub warning: Option<String>,
     /// The history of one seed.
@@ -129,23 +122,17 @@ pub struct Shown {
 }
 
 impl<'a> PoolSummary<'a> {
-    pub fn new(scenario: &'a Datacenter, mut runs: Vec<PoolRun>, timing: &Timing) -> Self {
-        let values: Vec<_> = runs.iter().map(|run| Values::of(scenario, run)).collect();
+    pub fn new(scenario: &'a Scenario, mut results: Vec<SeedResult>, timing: &Timing) -> Self {
+        let values: Vec<_> = results.iter().map(|run| Values::of(scenario, run)).collect();
         let mut excuses = Excuses::default();
-        runs.iter().for_each(|run| excuses.add(&run.excuses));
-        let history = runs.iter_mut().find_map(|it| it.history.take());
-        let writes: Vec<_> = runs.iter_mut().filter_map(|it| it.writes.take()).collect();
-        let memberships = runs.iter_mut().map(|it| std::mem::take(&mut it.membership)).collect();
-        let traffic = runs
+        results.iter().for_each(|run| excuses.add(&run.excuses));
+        let history = results.iter_mut().find_map(|it| it.history.take());
+        let writes: Vec<_> = results.iter_mut().filter_map(|it| it.writes.take()).collect();
+        let traffic = results
             .iter()
             .filter_map(|it| it.traffic.as_ref())
             .filter(|_| traffic::is_bounded(scenario));
         let server_peaks = Vec::from_iter(traffic.map(Traffic::peaks));
-        let mass_failures =
-            runs.iter_mut().map(|it| std::mem::take(&mut it.mass_failures)).collect();
-        let drawn_restarts = runs.iter_mut().filter_map(|it| it.restarts.take()).collect();
-        let (results, recoveries): (Vec<_>, Vec<_>) =
-            runs.into_iter().map(|it| (it.result, it.recovery)).unzip();
         let counts = |_, objective: &Objective| {
             let readings = writes.iter().map(|it| it.impact.reading_for(objective));
             Quantiles::of(readings.map(|it| it.sample(objective.measure)))
@@ -153,23 +140,19 @@ impl<'a> PoolSummary<'a> {
         let mut outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
         traffic::add_figures(scenario, &server_peaks, &mut outcome.expects);
         let (writes, under_serf) = (WriteFigures::of(writes), Vec::new());
-        let cluster_size = SizeFigures::all(&recoveries);
+        let cluster_size = SizeFigures::all(&results);
         Self {
             scenario,
             drawn: None,
-            drawn_restarts,
             results,
             under_serf,
             serf_expects: Vec::new(),
             server_peaks,
-            mass_failures,
             warning: None,
             outcome,
             excuses: excuses.shares(),
             undecided: excuses.undecided,
             values,
-            recoveries,
-            memberships,
             cluster_size,
             writes,
             history,
@@ -185,7 +168,7 @@ impl<'a> PoolSummary<'a> {
     }
 
     /// The scenario as the seed of [`Self::shown`] has run it. Charts take their faults from it.
-    pub fn shown_scenario(&self) -> &Datacenter {
+    pub fn shown_scenario(&self) -> &Scenario {
         self.drawn.as_ref().unwrap_or(self.scenario)
     }
 
@@ -206,10 +189,9 @@ impl<'a> PoolSummary<'a> {
     pub fn members_seen(&self) -> Option<String> {
         let (mut sizes, mut before) = (self.cluster_size.clone(), 0.0);
         for (index, size) in sizes.iter_mut().enumerate() {
-            let seeds = self.recoveries.iter().zip(&self.memberships);
-            let times = sorted(seeds.filter_map(|(run, it)| {
-                let is_same = run.cluster_size.get(index)?.seen_median == size.seen_median;
-                is_same.then_some(seconds(*it.seen_since.get(index)?))
+            let times = sorted(self.results.iter().filter_map(|it| {
+                let is_same = it.recovery.cluster_size.get(index)?.seen_median == size.seen_median;
+                is_same.then_some(seconds(*it.membership.seen_since.get(index)?))
             }));
             let middle = times.get(self.results.len() / 2).or(times.last());
             size.at_s = middle.map_or(size.at_s, |it| it.max(before));
@@ -246,8 +228,8 @@ impl<'a> PoolSummary<'a> {
 
     /// That seed, and what it measured.
     pub fn shown_membership(&self) -> Option<(u64, &Membership)> {
-        let index = self.shown_index()?;
-        Some((self.results[index].seed, self.memberships.get(index)?))
+        let result = &self.results[self.shown_index()?];
+        Some((result.seed, &result.membership))
     }
 
     /// The first seed that missed the first unmet expectation.

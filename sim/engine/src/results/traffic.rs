@@ -1,7 +1,7 @@
 //! The bytes that a datacenter with servers sends, by protocol and by server.
 
 use uwasa_core::time::SECOND;
-use uwasa_sim_scenario::{Datacenter, Nanos, TrafficBound};
+use uwasa_sim_scenario::{Nanos, Scenario, TrafficBound};
 
 use super::metric_table::SERVER_PEAK;
 use super::metrics::Verdict;
@@ -19,7 +19,7 @@ pub struct Traffic {
 
 impl Traffic {
     /// `None`: the pool only gossips.
-    pub(crate) fn of(pool: &Datacenter) -> Option<Self> {
+    pub(crate) fn of(pool: &Scenario) -> Option<Self> {
         let servers = if pool.is_wan { pool.nodes.len() } else { pool.servers()?.hosts() as usize };
         Some(Self { by_protocol: [0; 3], wan: None, servers: vec![Vec::new(); servers] })
     }
@@ -80,13 +80,13 @@ impl Traffic {
 }
 
 /// Whether an expectation bounds what a server sends in one second.
-pub(super) fn is_bounded(pool: &Datacenter) -> bool {
+pub(super) fn is_bounded(pool: &Scenario) -> bool {
     pool.servers().is_some_and(|it| !it.traffic_bounds.is_empty())
         || pool.figure_bounds.iter().any(|it| it.name == SERVER_PEAK.key)
 }
 
 /// Gives each `server_traffic` its peak over the seeds, for which a verdict has no field.
-pub(super) fn add_figures(pool: &Datacenter, peaks: &[Vec<u64>], expects: &mut [ExpectOutcome]) {
+pub(super) fn add_figures(pool: &Scenario, peaks: &[Vec<u64>], expects: &mut [ExpectOutcome]) {
     let bounds = pool.servers().map_or(&[][..], |it| &it.traffic_bounds);
     let first = pool.expectations() - pool.figure_bounds.len() - bounds.len();
     for (bound, expect) in bounds.iter().zip(&mut expects[first..]) {

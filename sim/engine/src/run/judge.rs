@@ -5,15 +5,15 @@ use std::borrow::Cow;
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::{Cause, MemberStatus, Trace};
-use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, NodeIndex, Scenario};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario};
 
 use super::monitor::{self, PoolMonitor};
 use crate::check::{Finding, ServerCheckers, excuses, names_for};
 use crate::fact::{GroundTruth, Moment, ServerFact, WorldView};
 use crate::net::{Fabric, Power};
 use crate::observer::{Monitor as _, Observer as _};
-use crate::results::PoolRun;
 use crate::results::member_lists::MemberLists;
+use crate::results::metrics::SeedResult;
 use crate::results::real::NEEDS_INSIDE;
 use crate::totals::Totals;
 use crate::world::{FinalState, Setup};
@@ -22,7 +22,7 @@ use crate::world::{FinalState, Setup};
 const ACCUSATION: Nanos = 3 * SECOND;
 
 pub struct Judge<'a> {
-    datacenter: &'a Datacenter,
+    datacenter: &'a Scenario,
     /// With the roles of its faults resolved so far.
     scenario: Scenario,
     seed: u64,
@@ -45,7 +45,7 @@ macro_rules! view {
 
 impl<'a> Judge<'a> {
     pub fn new(
-        datacenter: &'a Datacenter,
+        datacenter: &'a Scenario,
         seed: u64,
         checkers: Option<Box<dyn ServerCheckers>>,
     ) -> Self {
@@ -56,13 +56,9 @@ impl<'a> Judge<'a> {
         }
         Self {
             datacenter,
-            scenario: datacenter.scenario.clone(),
+            scenario: datacenter.clone(),
             seed,
-            monitor: Box::new(PoolMonitor::of_real_run(
-                datacenter,
-                &setup,
-                MemberLists::new(hosts),
-            )),
+            monitor: Box::new(PoolMonitor::of_real_run(&setup, MemberLists::new(hosts))),
             checkers,
             fabric: Fabric::new(datacenter, setup.key),
             pool,
@@ -194,7 +190,7 @@ impl<'a> Judge<'a> {
         totals: Totals,
         notes: Vec<String>,
         mut findings: Vec<(&'static str, Finding)>,
-    ) -> PoolRun {
+    ) -> SeedResult {
         let (datacenter, end) = (self.datacenter, self.datacenter.duration);
         self.advance(end);
         self.fabric.totals = totals;
@@ -214,6 +210,6 @@ impl<'a> Judge<'a> {
         let state = FinalState { monitor, scenario, nodes, pool, fabric, notes, trace_hash: 0 };
         let run =
             monitor::conclude(state, datacenter, self.seed, self.member_events, Some(verdicts));
-        PoolRun { excuses: off, ..run }
+        SeedResult { excuses: off, ..run }
     }
 }

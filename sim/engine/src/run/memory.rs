@@ -1,7 +1,7 @@
 //! The memory that a simulation needs, and how many fit into this machine at once.
 
 use uwasa_core::time::SECOND;
-use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, Scenario, Spec, Start, WorkKind};
+use uwasa_sim_scenario::{FaultKind, Nanos, Scenario, Spec, Start, WorkKind};
 
 /// What one observer keeps about one subject in a partition: row, suspicion, timers and queued broadcast; see reports/speed.md.
 const BYTES_PER_PAIR: u64 = 200;
@@ -119,7 +119,7 @@ impl Footprint {
 
 /// The memory that a simulation is sure to need. The estimate of [`Footprint`] can be ten times too high, so it refuses nothing.
 pub fn least_bytes(spec: &Spec) -> u64 {
-    let of_pool = |pool: &Datacenter| {
+    let of_pool = |pool: &Scenario| {
         let nodes = (pool.nodes.len() - pool.arrivals.len()) as u64;
         let within =
             |time: Nanos| nodes * (time / SECOND).saturating_sub(5) * LEAST_CHANGES_PER_SECOND;

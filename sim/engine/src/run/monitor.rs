@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::fmt;
 
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use super::Options;
 use crate::check::oracle::{NodeSet, Oracle};
@@ -17,7 +17,7 @@ use crate::results::mass_failures::MassFailures;
 use crate::results::member_lists::MemberLists;
 use crate::results::metrics::SeedResult;
 use crate::results::traffic::Traffic;
-use crate::results::{PoolRun, figure_bounds, notes};
+use crate::results::{figure_bounds, notes};
 use crate::world::guest::Guest;
 use crate::world::{FinalState, Setup, World};
 
@@ -40,13 +40,13 @@ impl fmt::Debug for PoolMonitor {
     }
 }
 
-/// Builds the world of `datacenter` with a [`PoolMonitor`].
+/// Builds the world of `setup` with a [`PoolMonitor`].
 pub fn start<'a>(
-    datacenter: &Datacenter,
     setup: Setup<'a>,
     options: &Options<'_>,
     extra: Option<Box<dyn Observer + 'a>>,
 ) -> World<'a> {
+    let datacenter = setup.scenario;
     let guest = options.plugin.and_then(|it| it.guest(&setup));
     let monitor = PoolMonitor {
         rare: datacenter.servers().map(|_| RareStates::default()),
@@ -62,10 +62,9 @@ pub fn start<'a>(
         history: options.history.map(|limit| {
             options.about.into_iter().fold(History::of(datacenter, limit), History::only_about)
         }),
-        ..PoolMonitor::plain(datacenter, &setup)
+        ..PoolMonitor::plain(&setup)
     };
     let application = options.plugin.and_then(|it| it.application(&setup));
-    let arrivals = setup.arrivals.clone();
     let exact =
         datacenter.samples_bytes().then(|| modelled_hosts(datacenter, &mut setup.sample_rng()));
     let has_cuts = monitor.oracle.has_cuts();
@@ -74,7 +73,7 @@ pub fn start<'a>(
         world.follow_last_pings();
     }
     exact.into_iter().for_each(|hosts| world.sample_bytes(hosts));
-    world.start(&arrivals, guest);
+    world.start(guest);
     world
 }
 
@@ -91,7 +90,7 @@ fn guest_verdicts(guest: &dyn Guest) -> Vec<Invariant> {
 }
 
 /// Ends a world that [`start`] has built, and judges it.
-pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
+pub fn finish(world: World<'_>, datacenter: &Scenario, seed: u64) -> SeedResult {
     let (member_events, of_guest) =
         (world.member_events, world.guest.as_ref().map(|it| guest_verdicts(&**it)));
     conclude(world.finish(), datacenter, seed, member_events, of_guest)
@@ -100,11 +99,11 @@ pub fn finish(world: World<'_>, datacenter: &Datacenter, seed: u64) -> PoolRun {
 /// Collects the results. `own_verdicts` replace those of the monitor's checkers.
 pub(super) fn conclude(
     state: FinalState<'_>,
-    datacenter: &Datacenter,
+    datacenter: &Scenario,
     seed: u64,
     member_events: u64,
     own_verdicts: Option<Vec<Invariant>>,
-) -> PoolRun {
+) -> SeedResult {
     let FinalState { monitor, scenario, nodes, pool, fabric, mut notes, trace_hash } = state;
     let PoolMonitor {
         rare,
@@ -121,12 +120,7 @@ pub(super) fn conclude(
     oracle.sample(now, world);
     oracle.end(now);
     oracle.survey_held_back(now, &fabric.topology);
-    datacenter.bytes_note().into_iter().for_each(|it| notes.insert(0, it.into()));
-    notes::add(&oracle, world, &mut notes);
-    // Only the handlers of `serf` act on it.
-    notes.extend(
-        mass_failures.note(world).filter(|_| datacenter.servers().is_none() && !datacenter.is_wan),
-    );
+    add_notes(&oracle, &mass_failures, world, &mut notes);
     let mut verdicts = expectations.finish(evidence(&oracle, world));
     let writes = availability.zip(datacenter.servers()).map(|(availability, plan)| {
         let mut writes = availability.finish(now);
@@ -141,7 +135,7 @@ pub(super) fn conclude(
     let (scalars, recovery) = (oracle.scalars(), oracle.aftermath());
     let membership = oracle.membership(member_events);
     let (invariants, excuses) = invariants.map(|mut it| it.account(now, world)).unwrap_or_default();
-    let result = SeedResult {
+    let mut run = SeedResult {
         seed,
         trace_hash,
         events: oracle.events.spreads(name_of),
@@ -156,14 +150,36 @@ pub(super) fn conclude(
         invariants: own_verdicts.unwrap_or(invariants),
         notes,
         totals: fabric.totals,
+        excuses,
+        rare,
+        scalars,
+        mass_failures,
+        recovery,
+        membership,
+        writes,
+        traffic,
+        ..SeedResult::default()
     };
     // A large world and its document need not fit into memory together.
     drop((nodes, pool));
-    let history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
-    let run = PoolRun { excuses, rare, scalars, recovery, membership, ..PoolRun::from(result) };
-    let mut run = PoolRun { mass_failures, writes, traffic, history, ..run };
+    run.history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
     figure_bounds::judge(datacenter, &mut run);
     run
+}
+
+fn add_notes(
+    oracle: &Oracle,
+    mass_failures: &MassFailures,
+    world: WorldView<'_>,
+    notes: &mut Vec<String>,
+) {
+    let scenario = world.scenario;
+    scenario.bytes_note().into_iter().for_each(|it| notes.insert(0, it.into()));
+    notes::add(oracle, world, notes);
+    // Only the handlers of `serf` act on a mass failure.
+    if scenario.servers().is_none() && !scenario.is_wan {
+        notes.extend(mass_failures.note(world));
+    }
 }
 
 /// The live members to which a path leads from `from`.
@@ -177,10 +193,11 @@ const fn evidence<'a>(oracle: &'a Oracle, world: WorldView<'a>) -> Evidence<'a> 
 
 impl PoolMonitor {
     /// One that only measures, and judges the expectations.
-    fn plain(datacenter: &Datacenter, setup: &Setup<'_>) -> Self {
+    fn plain(setup: &Setup<'_>) -> Self {
+        let datacenter = setup.scenario;
         Self {
             oracle: Oracle::of(datacenter, &mut setup.sample_rng()),
-            expectations: Checks::of(datacenter),
+            expectations: Checks::new(datacenter),
             availability: datacenter.servers().map(|plan| Availability::new(datacenter, plan)),
             mass_failures: MassFailures::default(),
             traffic: None,
@@ -190,12 +207,8 @@ impl PoolMonitor {
         }
     }
 
-    pub(super) fn of_real_run(
-        datacenter: &Datacenter,
-        setup: &Setup<'_>,
-        lists: MemberLists,
-    ) -> Self {
-        let mut this = Self::plain(datacenter, setup);
+    pub(super) fn of_real_run(setup: &Setup<'_>, lists: MemberLists) -> Self {
+        let mut this = Self::plain(setup);
         this.expectations.lists = Some(lists);
         this
     }

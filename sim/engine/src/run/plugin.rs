@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::panic::RefUnwindSafe;
 
-use uwasa_sim_scenario::{Datacenter, Nanos, Spec};
+use uwasa_sim_scenario::{Nanos, Scenario, Spec};
 
 use super::Run;
 use crate::check::ServerCheckers;
@@ -24,7 +24,7 @@ pub trait Plugin: Debug + RefUnwindSafe + Sync {
     /// The checkers of that application, for the `wanted` invariants.
     fn checkers(
         &self,
-        datacenter: &Datacenter,
+        datacenter: &Scenario,
         wanted: &dyn Fn(&str) -> bool,
     ) -> Option<Box<dyn ServerCheckers>>;
 

@@ -9,7 +9,7 @@ use uwasa_sim_scenario::Spec;
 use uwasa_sim_scenario::config_files::Configured;
 
 use super::runner::Progress;
-use crate::results::PoolRun;
+use crate::results::metrics::SeedResult;
 use crate::results::real::Conditions;
 
 /// Runs scenarios on real programs.
@@ -42,5 +42,5 @@ pub trait RealScenario {
         seed: u64,
         directory: &Path,
         progress: &Progress,
-    ) -> Result<Option<(PoolRun, Conditions)>, Box<dyn Error>>;
+    ) -> Result<Option<(SeedResult, Conditions)>, Box<dyn Error>>;
 }

@@ -85,19 +85,13 @@ impl<'a> Simulation<'a> {
         );
         assert!(!spec.draws_per_seed(), "the seed has not drawn its faults: call `Spec::for_seed`");
         let extra = extra_of(spec.pools().count() - 1);
-        let root =
-            |options| monitor::start(spec.root(), Setup::new(spec.root(), seed, 0), options, extra);
+        let root = |options| monitor::start(Setup::new(spec.root(), seed, 0), options, extra);
         let worlds = if spec.wan.is_none() {
             Worlds::Single(Box::new(root(options)))
         } else {
             let all = &spec.datacenters;
             let start = |(salt, it): (u8, _)| {
-                monitor::start(
-                    it,
-                    Setup::new(it, seed, salt),
-                    options,
-                    extra_of(usize::from(salt) - 1),
-                )
+                monitor::start(Setup::new(it, seed, salt), options, extra_of(usize::from(salt) - 1))
             };
             let datacenters = (1..).zip(all).map(start).collect();
             let of_pool = Options { history: None, ..*options };

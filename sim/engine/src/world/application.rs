@@ -10,7 +10,7 @@ use uwasa_core::event::{MemberEvent, UserEvent};
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::time::Instant;
-use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, Variant};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario};
 
 use super::host::{Host, ProcessId};
 use crate::clock::Clock;
@@ -85,7 +85,6 @@ pub trait HostSoftware: Any + Debug + Send {
         &mut self,
         fault: u32,
         written: &Scenario,
-        variant: Option<&Variant>,
         context: &mut Context<'_>,
     ) -> FaultKind;
 }

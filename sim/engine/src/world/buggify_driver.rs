@@ -30,7 +30,7 @@ impl BuggifyDriver {
 
 impl World<'_> {
     pub(super) fn driver_of(&self, node: NodeIndex) -> Driver {
-        Driver::of(self.buggify_driver.is_some(), &self.script, node)
+        Driver::of(self.buggify_driver.is_some(), &self.scenario.script, node)
     }
 
     /// True with this chance in percent, and never without `buggify_driver`.
@@ -116,13 +116,14 @@ impl World<'_> {
     pub(super) fn disown_snapshot(&mut self, node: NodeIndex) {
         let (name, addr) =
             (self.scenario.protocol_name(node), self.fabric.topology.advertise(node));
-        let line = if self.script.serf_snapshots.contains(&node) || self.buggifies_driver(12) {
-            format!("alive: {name} {addr}\n")
-        } else if self.buggifies_driver(12) {
-            format!("# events of {name}-image\n")
-        } else {
-            return;
-        };
+        let line =
+            if self.scenario.script.serf_snapshots.contains(&node) || self.buggifies_driver(12) {
+                format!("alive: {name} {addr}\n")
+            } else if self.buggifies_driver(12) {
+                format!("# events of {name}-image\n")
+            } else {
+                return;
+            };
         self.hosts[node as usize].disk.iter_mut().for_each(|it| it.add_line(&line));
     }
 

@@ -49,9 +49,9 @@ impl World<'_> {
         if !self.application.as_ref().is_some_and(|it| it.has_roles(index)) {
             return;
         }
-        let (written, variant) = (self.scenario, self.variants.get(&index).cloned());
+        let written = self.scenario;
         let Some(kind) = self.with_application(|application, context| {
-            application.resolve_fault(index, written, variant.as_ref(), context)
+            application.resolve_fault(index, written, context)
         }) else {
             return;
         };

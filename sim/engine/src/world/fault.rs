@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use uwasa_core::trace::MemberState;
-use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk, Variant};
+use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, OnDisk};
 
 use super::World;
 use super::guest::Notice;
@@ -29,24 +29,17 @@ impl<'a> World<'a> {
         self.emit(0, &Fact::FaultBegan(index));
         let fault = self.fault(index);
         self.emit_truth(GroundTruth::Disturbed);
-        match self.variants.get(&index) {
-            None | Some(Variant::WallClock(_)) => self.apply(index, &fault.kind),
-            Some(Variant::Wipe) => {
-                for &host in fault.kind.nature().nodes.unwrap_or_default() {
-                    self.notify_guest(host, Notice::Wiped);
-                }
-                self.apply(index, &fault.kind);
-            }
-            Some(Variant::AddServer) => self.start_new_servers(&fault.kind, false),
-            Some(Variant::ReplaceServer) => self.start_new_servers(&fault.kind, true),
-        }
-    }
-
-    fn apply(&mut self, index: u32, kind: &FaultKind) {
+        let kind = &fault.kind;
         match kind {
             FaultKind::Crash { nodes } => nodes.iter().for_each(|&node| self.crash(node)),
             FaultKind::Restart { nodes, snapshot, .. } => {
                 nodes.iter().for_each(|&node| self.restart(node, *snapshot));
+            }
+            FaultKind::AddServer { nodes } => self.start_new_servers(nodes, false),
+            FaultKind::ReplaceServer { nodes } => self.start_new_servers(nodes, true),
+            FaultKind::Wipe { nodes } => {
+                nodes.iter().for_each(|&node| self.notify_guest(node, Notice::Wiped));
+                nodes.iter().for_each(|&node| self.restart(node, OnDisk::None));
             }
             FaultKind::Pause { .. } | FaultKind::Block { .. } => self.begin_phase(index, true),
             FaultKind::Partition { .. }
@@ -63,6 +56,10 @@ impl<'a> World<'a> {
                 for &node in nodes {
                     self.change_clock(node, index, *drift_ppm, *jump);
                 }
+            }
+            // The guest applies the offset itself. It is told here that its time has changed.
+            FaultKind::WallClock { nodes, .. } => {
+                nodes.iter().for_each(|&node| self.change_clock(node, index, 0, 0));
             }
             FaultKind::Move { node, to, .. } if self.moves_live(*node, *to) => {}
             FaultKind::Move { node, to, snapshot } => {
@@ -89,13 +86,7 @@ impl<'a> World<'a> {
         }
         self.emit(0, &Fact::FaultEnded(index));
         self.emit_truth(GroundTruth::Disturbed);
-        match self.variants.get(&index) {
-            None | Some(Variant::WallClock(_)) => self.revert(index, &self.fault(index).kind),
-            Some(Variant::AddServer | Variant::ReplaceServer | Variant::Wipe) => {}
-        }
-    }
-
-    fn revert(&mut self, index: u32, kind: &FaultKind) {
+        let kind = &self.fault(index).kind;
         match kind {
             FaultKind::Partition { .. }
             | FaultKind::Ring { .. }
@@ -109,7 +100,7 @@ impl<'a> World<'a> {
             FaultKind::Slow { nodes, .. } => {
                 nodes.iter().for_each(|&node| self.speed_up(node, index));
             }
-            FaultKind::Clock { nodes, .. } => {
+            FaultKind::Clock { nodes, .. } | FaultKind::WallClock { nodes, .. } => {
                 let now = self.fabric.now;
                 for &node in nodes {
                     self.clocks[node as usize].steady(now, index);
@@ -118,13 +109,15 @@ impl<'a> World<'a> {
             }
             FaultKind::Crash { .. }
             | FaultKind::Restart { .. }
+            | FaultKind::AddServer { .. }
+            | FaultKind::ReplaceServer { .. }
+            | FaultKind::Wipe { .. }
             | FaultKind::Move { .. }
             | FaultKind::Rekey { .. } => {}
         }
     }
 
-    fn start_new_servers(&mut self, restart: &FaultKind, is_wiped: bool) {
-        let hosts = restart.nature().nodes.unwrap_or_default();
+    fn start_new_servers(&mut self, hosts: &[NodeIndex], is_wiped: bool) {
         if let Some(application) = &mut self.application {
             hosts.iter().for_each(|host| application.renew(*host, is_wiped));
         }

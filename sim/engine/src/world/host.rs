@@ -2,7 +2,7 @@
 
 use uwasa_core::keyring::Keyring;
 use uwasa_core::tags::Tags;
-use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, NodeSpec, RoleFault, Scenario};
+use uwasa_sim_scenario::{Fault, FaultKind, Nanos, NodeIndex, NodeSpec, Scenario};
 
 use super::anomaly::{Held, Processor};
 use super::disk::Disk;
@@ -43,7 +43,7 @@ pub struct Host {
 
 impl Host {
     /// Every host of `scenario`, before anything runs.
-    pub(crate) fn all(scenario: &Scenario, with_roles: &[RoleFault]) -> Vec<Self> {
+    pub(crate) fn all(scenario: &Scenario) -> Vec<Self> {
         let of = |spec: &NodeSpec| Self {
             tags: spec.tags.clone(),
             keyring: scenario.config.keyring.clone(),
@@ -56,7 +56,8 @@ impl Host {
                 hosts[node as usize].disk = Some(Disk::default());
             }
         }
-        if with_roles.iter().any(|fault| !fault.kind.snapshots_of().is_empty()) {
+        let mut with_roles = scenario.servers.iter().flat_map(|it| &it.role_faults);
+        if with_roles.any(|fault| !fault.kind.snapshots_of().is_empty()) {
             // Any host may have the role.
             hosts.iter_mut().for_each(|host| host.disk = Some(Disk::default()));
         }
@@ -79,7 +80,8 @@ impl Alarm {
 
 /// The clock of each host; none if all of them show virtual time for the whole run.
 pub(crate) fn clocks(scenario: &Scenario) -> Vec<Clock> {
-    let changes = |fault: &Fault| matches!(fault.kind, FaultKind::Clock { .. });
+    let changes =
+        |fault: &Fault| matches!(fault.kind, FaultKind::Clock { .. } | FaultKind::WallClock { .. });
     if !scenario.faults.iter().any(changes) {
         return Vec::new();
     }

@@ -51,7 +51,7 @@ impl World<'_> {
             }
             return;
         }
-        if self.script.unseeded.contains(&node) {
+        if self.scenario.script.unseeded.contains(&node) {
             return;
         }
         // After a warm start no seeds are configured, so the snapshot comes first.
@@ -164,7 +164,7 @@ impl World<'_> {
 
     fn rejoin(&mut self, node: NodeIndex, life: u32, is_alone: bool) {
         match &self.scenario.start {
-            Start::Cold { join: JoinPlan::Seeds(seeds), .. } if !self.joins_any_seed => {
+            Start::Cold { join: JoinPlan::Seeds(seeds), .. } if !self.scenario.joins_any_seed => {
                 if self.fabric.presence(node).takes_input() {
                     self.rejoin_seeds(node, life, seeds);
                 } else {
@@ -226,7 +226,7 @@ impl World<'_> {
     fn seed_list(&self, node: NodeIndex, seeds: &[NodeIndex]) -> Vec<SocketAddr> {
         let lists_itself =
             self.buggify_driver.is_some() && self.hosts[node as usize].joiner.is_some();
-        let seeds = self.script.seeds_at(seeds, self.fabric.now);
+        let seeds = self.scenario.script.seeds_at(seeds, self.fabric.now);
         self.addrs(if lists_itself { NodeIndex::MAX } else { node }, seeds)
     }
 

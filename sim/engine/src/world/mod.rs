@@ -54,7 +54,6 @@ mod sampling;
 pub mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::ShutDownReason;
@@ -71,9 +70,7 @@ use crate::net::streams::Streams;
 use crate::net::{EngineEvent, Fabric};
 use crate::observer::Observers;
 use uwasa_sim_base::NodeSet;
-use uwasa_sim_scenario::{
-    Datacenter, Nanos, NodeIndex, Scenario, Script, Servers, Start, Variants,
-};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Start};
 
 use application::HostSoftware;
 use guest::Guest;
@@ -96,38 +93,17 @@ const CACHED_BYTES_MIN: usize = 4 * 1_024 * 1_024;
 /// What one world simulates.
 pub struct Setup<'a> {
     pub scenario: &'a Scenario,
-    pub servers: Option<Arc<Servers>>,
-    pub variants: Variants,
-    pub joins_any_seed: bool,
-    pub buggify: bool,
-    pub buggify_driver: bool,
-    /// The hosts that boot later than the start plan says, with their times.
-    pub arrivals: BTreeMap<NodeIndex, Nanos>,
-    pub script: Script,
     /// The key of all its random streams.
     pub key: [u8; 32],
 }
 
 impl<'a> Setup<'a> {
     /// `salt` tells the datacenters of one run apart.
-    pub fn new(datacenter: &'a Datacenter, seed: u64, salt: u8) -> Self {
+    pub fn new(scenario: &'a Scenario, seed: u64, salt: u8) -> Self {
         let mut key = *b"........ uwasa simulated world 1";
         key[..8].copy_from_slice(&seed.to_le_bytes());
         key[8] ^= salt;
-        let (servers, variants) = (datacenter.servers.clone(), datacenter.fault_variants.clone());
-        let Datacenter { joins_any_seed, buggify, .. } = *datacenter;
-        let arrivals = datacenter.arrivals.clone();
-        Self {
-            scenario: datacenter,
-            servers,
-            variants,
-            joins_any_seed,
-            buggify,
-            buggify_driver: datacenter.buggify_driver,
-            arrivals,
-            script: datacenter.script.clone(),
-            key,
-        }
+        Self { scenario, key }
     }
 
     /// A stream for the samples of observers, which the world does not use.
@@ -156,10 +132,6 @@ pub struct World<'a> {
     /// The changes of members that nodes have reported to their applications.
     pub(crate) member_events: u64,
     queries: Queries,
-    variants: Variants,
-    /// The planted bug `retired_seed_reused`: agents join their seeds again without asking who is there.
-    joins_any_seed: bool,
-    script: Script,
     pub(crate) fault_rng: Rng,
     pub(crate) workload_rng: Rng,
     buggify_rng: Option<Box<Rng>>,
@@ -203,7 +175,7 @@ impl<'a> World<'a> {
         application: Option<Box<dyn HostSoftware>>,
         observers: Observers<'a>,
     ) -> Self {
-        let Setup { scenario, servers, variants, joins_any_seed, buggify, key, .. } = setup;
+        let Setup { scenario, key } = setup;
         let mut pool = Pool::new(Rng::from_seed_stream(key, 0).next_u64());
         // Interned in order, so that a node's id is its index.
         for spec in scenario.members() {
@@ -218,7 +190,7 @@ impl<'a> World<'a> {
             pool,
             outbox,
             nodes: std::iter::repeat_with(|| None).take(count).collect(),
-            hosts: Host::all(scenario, servers.as_ref().map_or(&[], |it| &it.role_faults)),
+            hosts: Host::all(scenario),
             alarms: vec![Alarm::OFF; count],
             clocks: clocks(scenario),
             fabric: Fabric::new(scenario, key),
@@ -227,13 +199,12 @@ impl<'a> World<'a> {
             events_issued: 0,
             member_events: 0,
             queries: Queries::default(),
-            variants,
-            joins_any_seed,
-            script: setup.script,
             fault_rng: Rng::from_seed_stream(key, FAULT_STREAM),
             workload_rng: Rng::from_seed_stream(key, WORKLOAD_STREAM),
-            buggify_rng: buggify.then(|| Rng::from_seed_stream(key, BUGGIFY_STREAM).into()),
-            buggify_driver: setup.buggify_driver.then(|| {
+            buggify_rng: scenario
+                .buggify
+                .then(|| Rng::from_seed_stream(key, BUGGIFY_STREAM).into()),
+            buggify_driver: scenario.buggify_driver.then(|| {
                 buggify_driver::BuggifyDriver::new(Rng::from_seed_stream(key, DRIVER_STREAM)).into()
             }),
             operations: BTreeMap::new(),
@@ -256,17 +227,13 @@ impl<'a> World<'a> {
             last_pings: None,
         };
         for disk in world.hosts.iter_mut().filter_map(|it| it.disk.as_mut()) {
-            disk.compact_bytes_min = buggify.then_some(buggify::COMPACT_BYTES_MIN);
+            disk.compact_bytes_min = scenario.buggify.then_some(buggify::COMPACT_BYTES_MIN);
         }
         world
     }
 
     /// Goes to time zero. A warm start builds every node here; a cold one plans their boots.
-    pub(crate) fn start(
-        &mut self,
-        arrivals: &BTreeMap<NodeIndex, Nanos>,
-        guest: Option<Box<dyn Guest>>,
-    ) {
+    pub(crate) fn start(&mut self, guest: Option<Box<dyn Guest>>) {
         if self.buggify_driver.is_some() {
             self.outbox.listen();
         }
@@ -274,7 +241,7 @@ impl<'a> World<'a> {
             self.outbox.accept_messages();
         }
         self.guest = guest;
-        self.plan_scenario(arrivals);
+        self.plan_scenario();
         self.settle_application(true);
     }
 
@@ -291,8 +258,8 @@ impl<'a> World<'a> {
         self.observers.emit_truth(fact, view!(self));
     }
 
-    fn plan_scenario(&mut self, arrivals: &BTreeMap<NodeIndex, Nanos>) {
-        let scenario = self.scenario;
+    fn plan_scenario(&mut self) {
+        let (scenario, arrivals) = (self.scenario, &self.scenario.arrivals);
         match &scenario.start {
             Start::Warm => self.start_warm(arrivals),
             Start::Cold { boot, .. } => {

@@ -218,7 +218,7 @@ impl World<'_> {
         self.give_odd_command();
         self.make_rare_call();
         let work = &self.scenario.workload[index as usize];
-        let is_flagged = self.script.flagged_work.contains(&index);
+        let is_flagged = work.is_flagged;
         match &work.kind {
             WorkKind::Event { from, name, payload } => {
                 self.send_event(*from, name, payload, is_flagged);

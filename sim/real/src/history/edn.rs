@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use serde_json::Value;
-use uwasa_sim_scenario::Datacenter;
+use uwasa_sim_scenario::Scenario;
 
 use super::{ABSENT, Action, Call, Outcome};
 
 /// `calls` are in the order of their starts.
 pub(crate) fn write_edn(
     calls: &[Call],
-    scenario: &Datacenter,
+    scenario: &Scenario,
     out: &mut impl Write,
 ) -> io::Result<()> {
     let processes = processes(calls);

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use uwasa_core::math::{push_pull_interval, suspicion_timeout};
 use uwasa_core::time::{SECOND, duration_nanos};
-use uwasa_sim_scenario::{ActionKind, Datacenter, Nanos, Servers, Start, WorkKind};
+use uwasa_sim_scenario::{ActionKind, Nanos, Scenario, Servers, Start, WorkKind};
 
 use super::timeline::{Client, Goal};
 use crate::schedule::{Step, steps};
@@ -18,7 +18,7 @@ const FIRST_SUCCESS: Nanos = SECOND;
 const NEXT_SUCCESS: Nanos = 60 * SECOND;
 
 /// Whether a step changes the members or the network.
-fn disturbs(scenario: &Datacenter, step: Step) -> bool {
+fn disturbs(scenario: &Scenario, step: Step) -> bool {
     match step {
         Step::Work(index) => matches!(
             scenario.workload[index as usize].kind,
@@ -37,7 +37,7 @@ fn disturbs(scenario: &Datacenter, step: Step) -> bool {
 /// The time from the formation of the cluster to its first disturbance. The scenario alone says that clients can be served then.
 ///
 /// A cluster that starts cold gets the time for its last boot, a second attempt to join, and an election.
-pub(super) fn intact_period(scenario: &Datacenter) -> Range<Nanos> {
+pub(super) fn intact_period(scenario: &Scenario) -> Range<Nanos> {
     let formed = match &scenario.start {
         Start::Warm => 0,
         Start::Cold { boot, join_after, retry, .. } => {
@@ -54,7 +54,7 @@ pub(super) fn intact_period(scenario: &Datacenter) -> Range<Nanos> {
 }
 
 /// The periods in which the scenario disturbs nothing, and in which no partition, cut or degraded link is open.
-pub(super) fn calm_periods(scenario: &Datacenter) -> Vec<Range<Nanos>> {
+pub(super) fn calm_periods(scenario: &Scenario) -> Vec<Range<Nanos>> {
     let (mut periods, mut since, mut open) = (Vec::new(), 0, BTreeSet::new());
     for (at, step) in steps(scenario).into_iter().filter(|it| disturbs(scenario, it.1)) {
         periods.extend((open.is_empty() && since < at).then_some(since..at));
@@ -77,7 +77,7 @@ pub(crate) const fn election(servers: &Servers) -> Nanos {
 }
 
 /// `client` is that of [`Goal::Served`], and whether it has ever succeeded.
-pub(super) fn least(scenario: &Datacenter, goal: Goal, client: Option<(Client, bool)>) -> Nanos {
+pub(super) fn least(scenario: &Scenario, goal: Goal, client: Option<(Client, bool)>) -> Nanos {
     let (config, members) = (&scenario.config, scenario.members().len());
     let [probe, push_pull] = [config.probe_interval, config.push_pull_interval].map(duration_nanos);
     let suspicion = suspicion_timeout(config.suspicion_mult, members, probe)

@@ -17,7 +17,7 @@ use uwasa_core::time::SECOND;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::run::plugin::Plugin;
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Spec};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Spec};
 
 use crate::journal::Fact;
 pub(crate) use deadlines::election as election_deadline;
@@ -80,7 +80,7 @@ struct Overdue {
 
 /// `recovery` is `None` without servers. Returns `None` after an interrupt.
 pub(crate) fn check<'a>(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     facts: impl Iterator<Item = (Nanos, NodeIndex, &'a Fact)>,
     recovery: Option<Recovery<'_>>,
     lateness: Nanos,
@@ -127,7 +127,7 @@ pub(crate) fn check<'a>(
 
 /// Returns the goals that were met, the gaps that are too long, and for each invariant a goal that was still missed when it last applied.
 fn survey(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     real: &Timeline<'_>,
     lateness: Nanos,
 ) -> (Liveness, Vec<Overdue>, BTreeMap<&'static str, String>) {
@@ -205,7 +205,7 @@ impl Overdue {
         self.gap.length >= self.deadline
     }
 
-    fn text(&self, scenario: &Datacenter) -> String {
+    fn text(&self, scenario: &Scenario) -> String {
         let [deadline, simulated] = [self.deadline, self.simulated].map(nanos_text);
         let symptom = symptom(scenario, self.goal, self.gap);
         format!(
@@ -223,7 +223,7 @@ const fn invariant(goal: Goal) -> &'static str {
     }
 }
 
-fn symptom(scenario: &Datacenter, goal: Goal, Gap { from, length, example }: Gap) -> String {
+fn symptom(scenario: &Scenario, goal: Goal, Gap { from, length, example }: Gap) -> String {
     let [observer, member] =
         example.map_or(["", ""], |hosts| hosts.map(|it| scenario.node_name(it)));
     let what = match goal {

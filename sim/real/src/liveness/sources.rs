@@ -10,7 +10,7 @@ use uwasa_sim_engine::net::Power;
 use uwasa_sim_engine::observer::Observer;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Spec};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Spec};
 
 use super::deadlines::intact_period;
 use super::timeline::{Presence, Reports, Timeline};
@@ -18,7 +18,7 @@ use crate::journal::{Fact, lock};
 
 /// The facts from before time zero have the time zero.
 pub(super) fn of_journal<'a, 'f>(
-    scenario: &'a Datacenter,
+    scenario: &'a Scenario,
     facts: impl Iterator<Item = (Nanos, NodeIndex, &'f Fact)>,
 ) -> Timeline<'a> {
     let hosts = scenario.members().len();

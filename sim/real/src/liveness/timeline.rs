@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use uwasa_core::time::MILLISECOND;
 use uwasa_sim_engine::fact::{CallResult, LockStep, ServerFact};
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex, Verb};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Verb};
 
 pub(super) const SAMPLE_INTERVAL: Nanos = 500 * MILLISECOND;
 
@@ -54,7 +54,7 @@ pub(super) struct Client {
     locks: Option<usize>,
 }
 
-pub(super) fn clients(scenario: &Datacenter) -> Vec<Client> {
+pub(super) fn clients(scenario: &Scenario) -> Vec<Client> {
     let Some(servers) = scenario.servers() else { return Vec::new() };
     let of_keys = servers.clients.iter().enumerate().map(|(group, it)| {
         let locks = matches!(it.verb, Verb::Lock { .. }).then_some(group);
@@ -106,7 +106,7 @@ impl Reports {
 
 /// The state of each goal, at time zero and after every [`SAMPLE_INTERVAL`].
 pub(super) struct Timeline<'a> {
-    scenario: &'a Datacenter,
+    scenario: &'a Scenario,
     clients: Vec<Client>,
     /// When clients must be served, whatever the servers report.
     intact: Range<Nanos>,
@@ -116,7 +116,7 @@ pub(super) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    pub(super) fn new(scenario: &'a Datacenter, intact: Range<Nanos>) -> Self {
+    pub(super) fn new(scenario: &'a Scenario, intact: Range<Nanos>) -> Self {
         Self {
             scenario,
             clients: clients(scenario),
@@ -126,7 +126,7 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    pub(super) fn sample_times(scenario: &Datacenter) -> impl Iterator<Item = Nanos> + use<> {
+    pub(super) fn sample_times(scenario: &Scenario) -> impl Iterator<Item = Nanos> + use<> {
         (0..=scenario.duration / SAMPLE_INTERVAL).map(|it| it * SAMPLE_INTERVAL)
     }
 

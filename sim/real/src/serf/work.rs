@@ -19,7 +19,7 @@ use crate::journal::Fact;
 /// Issues the work at this position. The conductor handles leaves itself.
 pub(crate) fn work(cluster: &Rc<Cluster>, index: u32) {
     let scenario = cluster.scenario();
-    let is_flagged = scenario.script.flagged_work.contains(&index);
+    let is_flagged = scenario.workload[index as usize].is_flagged;
     match &scenario.workload[index as usize].kind {
         WorkKind::Event { from, name, payload } => {
             let Some(host) = actor(cluster, *from, &format!("event `{name}`")) else { return };

@@ -5,7 +5,7 @@ use uwasa_consul_config::consul::RawConfig;
 use uwasa_consul_config::consul::keys::GossipConfig;
 use uwasa_core::config::Options;
 use uwasa_core::time::{MILLISECOND, SECOND};
-use uwasa_sim_scenario::{Check, Datacenter, Nanos, NodeIndex, Servers};
+use uwasa_sim_scenario::{Check, Nanos, NodeIndex, Scenario, Servers};
 
 use super::{changes, duration, keys};
 use crate::program::Program;
@@ -26,7 +26,7 @@ const ELECTION_MIN: Nanos = 500 * MILLISECOND;
 
 /// The file, and the settings that the program lacks.
 pub(super) fn of_host(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     servers: &Servers,
     host: NodeIndex,
     program: &Program,

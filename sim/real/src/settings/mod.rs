@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use uwasa_core::config::{Options, StateRules};
 use uwasa_core::keyring::Keyring;
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::program::Program;
 
@@ -22,7 +22,7 @@ type Named = BTreeMap<String, Value>;
 
 /// The configuration of a host's agent. Each setting that its program lacks adds a problem.
 pub(crate) fn of_host(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     host: NodeIndex,
     program: &Program,
     preset: &str,
@@ -73,7 +73,7 @@ fn named(value: Value, prefix: &str) -> Named {
 /// The gossip settings and rules of a host that the scenario has changed. `own` are the agent's defaults, which differ from `preset`
 /// in a few settings, such as coalescing. The scenario may have either value.
 fn changes(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     host: NodeIndex,
     program: &Program,
     [preset, own]: [&Options; 2],

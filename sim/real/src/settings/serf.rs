@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use uwasa_consul_config::serf::{Config, gossip_takes, profile};
 use uwasa_core::keyring::Keyring;
-use uwasa_sim_scenario::{Datacenter, NodeIndex};
+use uwasa_sim_scenario::{NodeIndex, Scenario};
 
 use super::{changes, keys};
 use crate::program::Program;
@@ -27,7 +27,7 @@ const KEYS: [(&str, &str); 9] = [
 
 /// The file, and the settings that the program lacks.
 pub(super) fn of_host(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     host: NodeIndex,
     program: &Program,
     preset: &str,

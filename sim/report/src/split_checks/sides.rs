@@ -70,9 +70,9 @@ pub(super) fn progress<'a>(splits: &[&'a Split], rank: usize) -> Vec<&'a Progres
 /// The events that were sent during a split on its side of this rank.
 pub(super) fn events<'a>(pool: &'a PoolSummary<'_>, rank: usize) -> Vec<CutEvent<'a>> {
     let mut all = Vec::new();
-    for (result, membership) in pool.results.iter().zip(&pool.memberships) {
-        let splits = membership.splits.as_ref().map_or(&[][..], |it| &it.splits);
-        all.extend(cut_events(result, membership).into_iter().filter(|it| {
+    for result in &pool.results {
+        let splits = result.membership.splits.as_ref().map_or(&[][..], |it| &it.splits);
+        all.extend(cut_events(result).into_iter().filter(|it| {
             let at = it.event.sent_at;
             let split =
                 splits.iter().rfind(|it| it.at <= at && it.healed.is_none_or(|end| at < end));

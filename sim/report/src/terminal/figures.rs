@@ -239,11 +239,10 @@ fn event(EventFigures { name, t50, t95, t99, t100, .. }: &EventFigures) -> Strin
 
 /// How many of the live and of the reachable nodes an event came to, unless it came to all and all were reachable.
 fn coverage(pool: &PoolSummary<'_>, index: usize) -> Option<String> {
-    let seeds = pool.results.iter().zip(&pool.memberships);
-    let seeds = seeds.filter_map(|(result, it)| {
+    let seeds = pool.results.iter().filter_map(|result| {
         let event = result.events.get(index)?;
         let (live, reachable) =
-            ((&event.delays, event.audience), it.reachable.get(index)?.as_ref());
+            ((&event.delays, event.audience), result.membership.reachable.get(index)?.as_ref());
         Some([live, reachable.map_or(live, |it| (&it.delays, it.audience))])
     });
     let mut seeds = Vec::from_iter(seeds);

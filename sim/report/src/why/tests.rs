@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::history::{Document, LIMIT};
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, Simulation, run};
 use uwasa_sim_scenario::Spec;
 
@@ -28,7 +28,7 @@ fn recorded(text: &str, limit: usize) -> Document {
         .unwrap()
 }
 
-fn played(spec: &Spec, history: Option<usize>) -> PoolRun {
+fn played(spec: &Spec, history: Option<usize>) -> SeedResult {
     run(spec, 1, &Options { history, ..Options::default() }).into_root()
 }
 
@@ -138,7 +138,7 @@ fn the_limit_is_kept_and_said() {
 #[test]
 fn a_recorded_run_has_the_same_hash() {
     let text = format!("title = \"T\"\n{CLUSTER}[[fault]]\nat = \"5s\"\ncrash = [\"host3\"]\n");
-    let hash = |history| played(&Spec::of(&text), history).result.trace_hash;
+    let hash = |history| played(&Spec::of(&text), history).trace_hash;
     assert_eq!(hash(None), hash(Some(LIMIT)));
 }
 

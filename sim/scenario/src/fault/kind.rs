@@ -36,6 +36,12 @@ pub enum FaultKind {
         /// Whether it may run until then: it is killed first.
         running: bool,
     },
+    /// The process of a spare host is killed, if it runs, and started as a server.
+    AddServer { nodes: Vec<NodeIndex> },
+    /// A server is killed, if it runs, and started with an empty data directory.
+    ReplaceServer { nodes: Vec<NodeIndex> },
+    /// The process is killed, if it runs, and started again. Its application then finds nothing stored.
+    Wipe { nodes: Vec<NodeIndex> },
     /// The process is stopped (SIGSTOP, a laptop asleep): timers and packets wait, the receive buffer fills.
     Pause {
         /// The affected nodes.
@@ -71,6 +77,9 @@ pub enum FaultKind {
         /// How far it is set forward when the fault begins.
         jump: Nanos,
     },
+    /// The time of day that an application reads is wrong by `offset` nanoseconds. The monotonic clock stays right.
+    /// With servers, `wall_clock` is an [`Action`](crate::Action) instead.
+    WallClock { nodes: Vec<NodeIndex>, offset: i64 },
     /// The process is killed and started again with the same name at another address.
     Move {
         /// The node.
@@ -162,18 +171,19 @@ impl FaultKind {
     #[must_use]
     pub fn nature(&self) -> Nature<'_> {
         let starts = |running, snapshot| Effect::Starts { running, snapshot };
+        let anew = Nature::of_fresh_start;
         match self {
             Self::Crash { nodes } => {
                 Nature::of("crash", nodes, Effect::Ends, ("{} down", "", "crashes"))
             }
             Self::Restart { nodes, snapshot, running } => {
-                let words = if *running {
-                    ("{} restarted", "", "restarts")
-                } else {
-                    ("{} back", "", "returns")
-                };
-                Nature::of("restart", nodes, starts(*running, *snapshot), words)
+                let (begins, several) =
+                    if *running { ("{} restarted", "restarts") } else { ("{} back", "returns") };
+                Nature::of("restart", nodes, starts(*running, *snapshot), (begins, "", several))
             }
+            Self::AddServer { nodes } => anew("add_server", nodes, "{} added as server"),
+            Self::ReplaceServer { nodes } => anew("replace_server", nodes, "{} replaced"),
+            Self::Wipe { nodes } => anew("wipe", nodes, "{} wiped"),
             Self::Pause { nodes, .. } => {
                 Nature::of("pause", nodes, Effect::Suffers, ("{} paused", "resumed", "pauses"))
             }
@@ -190,6 +200,11 @@ impl FaultKind {
                 let nature = Nature::of("clock", nodes, Effect::Suffers, words);
                 Nature { faithful: false, ..nature }
             }
+            Self::WallClock { nodes, .. } => {
+                let words = ("wall clock of {} set", "wall clock right", "clock faults");
+                let nature = Nature::of("wall_clock", nodes, Effect::Suffers, words);
+                Nature { faithful: false, ..nature }
+            }
             Self::Move { node, to, snapshot } => {
                 let effect = Effect::Moves { to: *to, snapshot: *snapshot };
                 let nature =
@@ -200,13 +215,12 @@ impl FaultKind {
                 let words = ("new keyring for {}", "", "keyring changes");
                 Nature::of("rekey", nodes, starts(true, *snapshot), words)
             }
-            Self::Partition { one_way, .. } => {
-                let words = if *one_way {
-                    ("one-way partition", "healed", "one-way partitions")
-                } else {
-                    ("partition", "healed", "partitions")
-                };
+            Self::Partition { one_way: true, .. } => {
+                let words = ("one-way partition", "healed", "one-way partitions");
                 Nature::of_network("partition", words)
+            }
+            Self::Partition { one_way: false, .. } => {
+                Nature::of_network("partition", ("partition", "healed", "partitions"))
             }
             Self::Ring { .. } => Nature::of_network("partition", ("ring", "healed", "rings")),
             Self::Cut { transport, .. } => {
@@ -226,6 +240,23 @@ impl FaultKind {
         }
     }
 
+    /// The nodes that it starts again at the same address and with the same keys; `None`: it is no kind of restart.
+    pub fn restarted(&self) -> Option<&[NodeIndex]> {
+        let (Self::Restart { nodes, .. }
+        | Self::AddServer { nodes }
+        | Self::ReplaceServer { nodes }
+        | Self::Wipe { nodes }) = self
+        else {
+            return None;
+        };
+        Some(nodes)
+    }
+
+    /// Whether its hosts run new servers afterwards.
+    pub const fn makes_servers(&self) -> bool {
+        matches!(self, Self::AddServer { .. } | Self::ReplaceServer { .. })
+    }
+
     /// How many nodes it lists.
     pub(super) fn names(&self) -> usize {
         let some = |nodes: &Option<Vec<NodeIndex>>| nodes.as_ref().map_or(0, Vec::len);
@@ -236,10 +267,14 @@ impl FaultKind {
             }
             Self::Crash { .. }
             | Self::Restart { .. }
+            | Self::AddServer { .. }
+            | Self::ReplaceServer { .. }
+            | Self::Wipe { .. }
             | Self::Pause { .. }
             | Self::Block { .. }
             | Self::Slow { .. }
             | Self::Clock { .. }
+            | Self::WallClock { .. }
             | Self::Move { .. }
             | Self::Rekey { .. }
             | Self::Ring { .. } => self.nature().nodes.map_or(0, <[NodeIndex]>::len),
@@ -259,7 +294,8 @@ impl FaultKind {
             Self::Pause { nodes, .. }
             | Self::Block { nodes, .. }
             | Self::Slow { nodes, .. }
-            | Self::Clock { nodes, .. } => nodes,
+            | Self::Clock { nodes, .. }
+            | Self::WallClock { nodes, .. } => nodes,
             Self::Cut { from, to, .. } | Self::Degrade(Degradation { from, to, .. })
                 if from.is_some() != to.is_some() =>
             {
@@ -267,6 +303,9 @@ impl FaultKind {
             }
             Self::Crash { .. }
             | Self::Restart { .. }
+            | Self::AddServer { .. }
+            | Self::ReplaceServer { .. }
+            | Self::Wipe { .. }
             | Self::Move { .. }
             | Self::Rekey { .. }
             | Self::Partition { .. }
@@ -333,6 +372,12 @@ impl<'a> Nature<'a> {
             ends,
             several,
         }
+    }
+
+    /// A restart, also of a process that runs, after which the process finds no snapshot.
+    fn of_fresh_start(key: &'static str, nodes: &'a [NodeIndex], begins: &'static str) -> Self {
+        let effect = Effect::Starts { running: true, snapshot: OnDisk::None };
+        Self::of(key, nodes, effect, (begins, "", "restarts"))
     }
 
     /// A fault of the network: every process may feel it.

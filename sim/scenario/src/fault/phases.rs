@@ -283,7 +283,7 @@ mod tests {
              cycle = {{ {cycle} }}\n"
         );
         Spec::parse(&text, Path::new("t.toml"), &[])
-            .map(|it| it.root().scenario.clone())
+            .map(|it| it.root().clone())
             .map_err(|errors| errors.to_string())
     }
 

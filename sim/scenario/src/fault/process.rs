@@ -26,17 +26,31 @@ pub(super) fn pause(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option
     Some(FaultKind::Pause { nodes: block.names.select(block.field, problems)?, cycle: None })
 }
 
-pub(super) fn new_server(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
-    let nodes = block.names.select(block.field, problems)?;
-    Some(FaultKind::Restart { nodes, snapshot: OnDisk::None, running: true })
+pub(super) fn add_server(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    Some(FaultKind::AddServer { nodes: block.names.select(block.field, problems)? })
+}
+
+pub(super) fn replace_server(
+    block: Block<'_, '_>,
+    problems: &mut Problems<'_>,
+) -> Option<FaultKind> {
+    Some(FaultKind::ReplaceServer { nodes: block.names.select(block.field, problems)? })
+}
+
+pub(super) fn wipe(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
+    Some(FaultKind::Wipe { nodes: block.names.select(block.field, problems)? })
 }
 
 pub(super) fn wall_clock(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
-    Some(FaultKind::Clock {
-        nodes: block.names.select(block.field, problems)?,
-        drift_ppm: 0,
-        jump: 0,
-    })
+    let nodes = block.names.select(block.field, problems);
+    let offset = wall_offset(block.table, problems);
+    Some(FaultKind::WallClock { nodes: nodes?, offset: offset? })
+}
+
+pub(crate) fn wall_offset(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<i64> {
+    table
+        .required("offset", "offset = \"-30s\", by which the clock is wrong", problems)?
+        .signed_duration(problems)
 }
 
 /// `block`: nodes, and `stuck` beside them.

@@ -11,10 +11,14 @@ impl FaultKind {
         match self {
             Self::Crash { nodes }
             | Self::Restart { nodes, .. }
+            | Self::AddServer { nodes }
+            | Self::ReplaceServer { nodes }
+            | Self::Wipe { nodes }
             | Self::Pause { nodes, .. }
             | Self::Block { nodes, .. }
             | Self::Slow { nodes, .. }
             | Self::Clock { nodes, .. }
+            | Self::WallClock { nodes, .. }
             | Self::Rekey { nodes, .. } => vec![nodes],
             Self::Partition { groups, .. } => groups.iter_mut().collect(),
             Self::Cut { from, to, .. } | Self::Degrade(Degradation { from, to, .. }) => {
@@ -61,7 +65,7 @@ impl FaultKind {
 /// Whether the roles of a fault suit its kind.
 pub(super) fn check(fault: &Fault, block: &Field<'_>, problems: &mut Problems<'_>) -> bool {
     let roles = fault.kind.roles();
-    let is_restart = matches!(fault.kind, FaultKind::Restart { .. });
+    let is_restart = fault.kind.restarted().is_some();
     let wrong = if matches!(fault.kind, FaultKind::Rekey { .. }) && !roles.is_empty() {
         "`rekey` takes no role: name the hosts"
     } else if !is_restart && roles.iter().any(|(role, _)| *role == Role::Down) {

@@ -4,7 +4,7 @@ use super::super::document::{Entry, Item, Value};
 use super::super::field::Field;
 use super::super::problem::{Place, Problems};
 use super::merge::{items, overlay};
-use crate::{Datacenter, Servers};
+use crate::{Scenario, Servers};
 
 /// One-way delays unless the file says otherwise: between two datacenters, and within one.
 const LATENCY: &str = "20ms";
@@ -39,20 +39,20 @@ impl At {
 
 pub(super) fn document(
     root: &Item,
-    datacenters: &[Datacenter],
+    datacenters: &[Scenario],
     plans: &[&Servers],
     problems: &mut Problems<'_>,
 ) -> Option<Item> {
     let at = At(root.get("wan").unwrap_or(root).place);
-    let member = |it: &Datacenter, host| at.text(&format!("{}.{}", it.node_name(host), it.name));
-    let members = |(it, plan): (&Datacenter, &Servers)| -> Vec<Item> {
+    let member = |it: &Scenario, host| at.text(&format!("{}.{}", it.node_name(host), it.name));
+    let members = |(it, plan): (&Scenario, &Servers)| -> Vec<Item> {
         (0..plan.hosts()).map(|host| member(it, host)).collect()
     };
     let both = || datacenters.iter().zip(plans.iter().copied());
-    let region = |it: (&Datacenter, &Servers)| {
+    let region = |it: (&Scenario, &Servers)| {
         at.table([("name", at.text(&it.0.name)), ("nodes", at.list(members(it)))])
     };
-    let within = |it: &Datacenter| {
+    let within = |it: &Scenario| {
         let (name, none) = (at.text(&it.name), at.item(Value::Integer(0)));
         let (from, to) = (("from", name.clone()), ("to", name));
         at.table([
@@ -95,7 +95,7 @@ pub(super) fn document(
         check_faults(wan, problems);
     }
     // After the file's links, so that messages count those from 0.
-    let is_written = |it: &&Datacenter| {
+    let is_written = |it: &&Scenario| {
         let ends_here = |link: &Item, key| link.get(key).and_then(Item::text) == Some(&it.name);
         items(pool.get("link")).iter().any(|link| ends_here(link, "from") && ends_here(link, "to"))
     };

@@ -3,13 +3,13 @@
 use uwasa_core::collections::Order as _;
 
 use super::repeat::Repeat;
-use super::{Action, ActionKind, Around, Failure, Hang, NewServer, Role, RoleFault, Servers};
+use super::{Action, ActionKind, Around, Failure, Hang, Role, RoleFault, Servers};
 use crate::draws::Chance;
 use crate::fault::{Placed, read_at, read_end};
 use crate::field::{Field, Table};
 use crate::problem::Problems;
 use crate::select::Names;
-use crate::{Fault, Nanos, NodeIndex, format_duration};
+use crate::{Fault, FaultKind, Nanos, NodeIndex, format_duration};
 
 /// The `[[fault]]` keys that become actions.
 pub(crate) const FAULTS: [&str; 22] = [
@@ -286,7 +286,7 @@ fn backup(field: &Field<'_>, servers: &mut Servers, problems: &mut Problems<'_>)
     super::clients::position_of(name, &mut servers.backups)
 }
 
-/// Notes which of the scenario's faults name roles, and which come from these `add_server` and `replace_server` blocks.
+/// Notes which of the scenario's faults name roles, and checks the hosts of these `add_server` and `replace_server` blocks.
 pub(super) fn link_faults(
     faults: &[Placed<Fault>],
     restarts: &[Field<'_>],
@@ -300,10 +300,9 @@ pub(super) fn link_faults(
             servers.role_faults.push(RoleFault { fault, kind: kind.clone() });
         }
         let Some(block) = restarts.iter().find(|block| block.path == placed.path) else { continue };
-        let replaces = block.has_one_of(&["replace_server"]);
         let hosts = kind.nature().nodes.unwrap_or_default();
         let no_spare = hosts.iter().find(|node| !(around.count..around.hosts).contains(node));
-        if replaces {
+        if let FaultKind::ReplaceServer { .. } = kind {
             are_servers(hosts, block, around, problems);
         } else if let Some(node) = no_spare {
             let (name, count) = (around.names.name(*node), around.count);
@@ -312,6 +311,5 @@ pub(super) fn link_faults(
             );
             block.refuse(format!("{name} is no spare host: {remedy}"), problems);
         }
-        servers.new_servers.push(NewServer { fault, replaces });
     }
 }

@@ -162,15 +162,6 @@ impl PartialEq for RoleFault {
 
 impl Eq for RoleFault {}
 
-/// A restart in `Scenario::faults` that also changes what the agent is.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct NewServer {
-    /// Its position in `Scenario::faults`.
-    pub fault: u32,
-    /// `replace_server`: the data directory is deleted. Otherwise `add_server`: a spare host becomes a server.
-    pub replaces: bool,
-}
-
 /// A fault of disks or services, or an operator's command.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Action {

@@ -147,7 +147,6 @@ fn plain(count: u32) -> Servers {
         autopilot: None,
         backups: Vec::new(),
         role_faults: Vec::new(),
-        new_servers: Vec::new(),
         federation: None,
         remote: Vec::new(),
         acl: None,

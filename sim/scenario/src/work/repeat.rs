@@ -67,7 +67,7 @@ pub(super) fn expand(
         );
     }
     let at = |index: u64| work.at.saturating_add(step.saturating_mul(index));
-    Some((0..).map(at).zip(kinds).map(|(at, kind)| Work { at, kind }).collect())
+    Some((0..).map(at).zip(kinds).map(|(at, kind)| Work { at, kind, ..work }).collect())
 }
 
 fn refuse_count(count: Option<(&Field<'_>, u32)>, why: &str, problems: &mut Problems<'_>) {

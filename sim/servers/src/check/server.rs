@@ -13,7 +13,7 @@ pub(super) use uwasa_sim_engine::check::seconds;
 use uwasa_sim_engine::check::{Active, Finding, ServerCheckers, Stage, activate};
 use uwasa_sim_engine::fact::{Fact, Moment, ServerFact};
 use uwasa_sim_scenario::invariants::Scope;
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use super::api::ApiCheckers;
 use super::invariants;
@@ -64,7 +64,7 @@ pub(crate) struct Checkers {
 
 impl Checkers {
     /// The checkers whose names pass `wanted`; `None` if the scenario has no servers.
-    pub(crate) fn new(datacenter: &Datacenter, wanted: &dyn Fn(&str) -> bool) -> Option<Self> {
+    pub(crate) fn new(datacenter: &Scenario, wanted: &dyn Fn(&str) -> bool) -> Option<Self> {
         let truth = Truth::new(datacenter, datacenter.servers.clone()?);
         let api = ApiCheckers::new(datacenter, &truth.plan);
         let all = activate(wanted, |name, scope| match scope {

@@ -8,7 +8,7 @@ use uwasa_sim_engine::check::excuses::UNCHECKED;
 use uwasa_sim_engine::check::{Active, Excuses, Finding, Invariant, Violation, activate};
 use uwasa_sim_engine::fact::WanFact;
 use uwasa_sim_scenario::invariants::{INVARIANTS, Scope};
-use uwasa_sim_scenario::{Datacenter, Nanos};
+use uwasa_sim_scenario::{Nanos, Scenario};
 
 use super::invariants;
 pub(super) use truth::{Excuse, Truth};
@@ -27,7 +27,7 @@ pub(crate) struct WanCheckers<'a> {
 }
 
 impl<'a> WanCheckers<'a> {
-    pub(crate) fn new(datacenters: &'a [Datacenter]) -> Self {
+    pub(crate) fn new(datacenters: &'a [Scenario]) -> Self {
         let wanted =
             |name: &str| !datacenters.iter().flat_map(|it| &it.unchecked).any(|it| it == name);
         let build = |name: &str, scope| match scope {

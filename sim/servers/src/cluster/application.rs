@@ -9,7 +9,7 @@ use uwasa_sim_engine::fact::WorldView;
 use uwasa_sim_engine::observer::Observers;
 use uwasa_sim_engine::world::application::{Context, HostSoftware, Pending};
 use uwasa_sim_engine::world::host::ProcessId;
-use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, Variant, fault_label};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, fault_label};
 
 use super::Cluster;
 use super::host::Task;
@@ -147,13 +147,11 @@ impl HostSoftware for Cluster {
         &mut self,
         fault: u32,
         written: &Scenario,
-        variant: Option<&Variant>,
         context: &mut Context<'_>,
     ) -> FaultKind {
         let plan = Arc::clone(&self.plan);
         let kind = plan.role_fault(fault).expect("the fault has roles");
-        let (label, is_renewal) =
-            (fault_label(written, kind, variant), plan.new_server(fault).is_some());
+        let (label, is_renewal) = (fault_label(written, kind), kind.makes_servers());
         self.turn(context, |cluster, context| {
             let roles: Vec<Role> = kind.roles().into_iter().map(|(role, _)| role).collect();
             cluster.emit_resolved(label, &roles, context);

@@ -4,9 +4,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_sim_engine::fact::{HostState, Knowledge, Moment, WanFact, WanPath};
 use uwasa_sim_engine::net::Fabric;
-use uwasa_sim_scenario::{
-    Datacenter, FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Servers,
-};
+use uwasa_sim_scenario::{FaultKind, Latency, Link, Nanos, NodeIndex, Scenario, Servers};
 
 use super::super::cluster::gateway::Constellation;
 use super::super::tcp::is_path;
@@ -62,11 +60,11 @@ fn disturbances(scenario: &Scenario, plan: &Servers) -> Vec<(Nanos, Nanos)> {
 }
 
 impl Reported {
-    pub(super) fn new(pool: &Scenario, scenarios: &[Datacenter], plans: &[&Servers]) -> Self {
+    pub(super) fn new(pool: &Scenario, scenarios: &[Scenario], plans: &[&Servers]) -> Self {
         let mut wan_changes: Vec<Nanos> =
             pool.faults.iter().flat_map(|it| [Some(it.at), it.until]).flatten().collect();
         wan_changes.order_by(|one, other| other.cmp(one));
-        let seen = |(scenario, plan): (&Datacenter, &&Servers)| Seen {
+        let seen = |(scenario, plan): (&Scenario, &&Servers)| Seen {
             disturbances: disturbances(scenario, plan),
             stable: None,
             oldest_server: Nanos::MAX,

@@ -13,19 +13,15 @@ use super::Federation;
 const RENEWAL: Nanos = 90 * SECOND;
 
 /// The hosts that have got a new address or a new server within [`RENEWAL`]. `None` stands for any host.
-fn renewed<'a>(
-    world: &'a World<'_>,
-    is_new_server: impl Fn(u32) -> bool + 'a,
-) -> impl Iterator<Item = Option<NodeIndex>> + 'a {
+fn renewed<'a>(world: &'a World<'_>) -> impl Iterator<Item = Option<NodeIndex>> + 'a {
     let now = world.now();
-    let recent = (0..)
-        .zip(&world.scenario.faults)
-        .filter(move |(_, it)| it.at <= now && now - it.at < RENEWAL);
-    recent.filter_map(move |(index, fault)| {
+    let recent =
+        world.scenario.faults.iter().filter(move |it| it.at <= now && now - it.at < RENEWAL);
+    recent.filter_map(|fault| {
         if let FaultKind::Move { node, .. } = fault.kind {
             Some(Some(node))
         } else {
-            is_new_server(index).then_some(None)
+            fault.kind.makes_servers().then_some(None)
         }
     })
 }
@@ -47,7 +43,7 @@ impl Federation<'_> {
                 (0..world.scenario.members_len()).filter_map(record).all(|it| it == own)
             })
         };
-        renewed(world, |index| plan.new_server(index).is_some()).any(|host| {
+        renewed(world).any(|host| {
             (0..plan.hosts()).any(|server| host.is_none_or(|it| it == server) && !is_known(server))
         })
     }
@@ -72,13 +68,11 @@ impl Federation<'_> {
         if up(from).all(|one| up(to).any(|other| knows(one, other))) {
             return Knowledge::Known;
         }
-        let has_moved = renewed(&self.wan, |_| false)
+        let has_moved = renewed(&self.wan)
             .flatten()
             .any(|it| [from, to].contains(&self.seats[it as usize].datacenter));
-        let has_new_server = |it: usize| {
-            renewed(&self.datacenters[it].world, |index| self.plans[it].new_server(index).is_some())
-                .any(|host| host.is_none())
-        };
+        let has_new_server =
+            |it: usize| renewed(&self.datacenters[it].world).any(|host| host.is_none());
         if has_moved || has_new_server(from) || has_new_server(to) {
             Knowledge::Spreading
         } else {

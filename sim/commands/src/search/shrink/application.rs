@@ -26,10 +26,9 @@ fn parse(document: &Document) -> Option<Spec> {
 fn has_witness(spec: &Spec) -> bool {
     let pool = spec.root();
     let stops = |host: &NodeIndex, fault: &FaultKind| {
-        matches!(
-            fault,
-            FaultKind::Crash { .. } | FaultKind::Restart { .. } | FaultKind::Move { .. }
-        ) && fault.nature().nodes.is_some_and(|it| it.contains(host))
+        (fault.restarted().is_some()
+            || matches!(fault, FaultKind::Crash { .. } | FaultKind::Move { .. }))
+            && fault.nature().nodes.is_some_and(|it| it.contains(host))
     };
     (0..pool.members_len()).any(|host| {
         !pool.arrivals.contains_key(&host)

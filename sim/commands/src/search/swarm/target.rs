@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use toml::{Table, Value};
 use uwasa_sim_scenario::config_files::Configured;
 use uwasa_sim_scenario::{
-    Datacenter, JoinPlan, Nanos, NodeIndex, OPERATIONS, ScenarioErrors, Spec, Start,
+    JoinPlan, Nanos, NodeIndex, OPERATIONS, Scenario, ScenarioErrors, Spec, Start,
 };
 
 use super::clients::{self, SERVICE};
@@ -114,7 +114,7 @@ impl Target {
     }
 
     /// The faults of a datacenter, and the end of a run that gives it time to recover from them.
-    fn draft(&self, draws: &Draws, datacenter: &Datacenter) -> (Draft, Nanos) {
+    fn draft(&self, draws: &Draws, datacenter: &Scenario) -> (Draft, Nanos) {
         let shape = shape(&mut draws.of(TIMES), datacenter);
         let mut draft = Draft::new(&shape, BTreeSet::new());
         let end = |draft: &Draft, recovery: Nanos| {
@@ -142,7 +142,7 @@ impl Target {
 }
 
 /// The damage depends on the servers' numbers, which a datacenter may inherit from the top of its file.
-fn declare_damage(datacenter: &Datacenter, part: &mut Document) {
+fn declare_damage(datacenter: &Scenario, part: &mut Document) {
     let Some(plan) = datacenter.servers() else { return };
     let mut servers = part.0.get("servers").and_then(Value::as_table).cloned().unwrap_or_default();
     servers.insert("count".into(), plan.count.into());
@@ -159,7 +159,7 @@ fn remove_blocks(part: &mut Document, key: &str, marks: &[&str]) {
 }
 
 /// Faults begin anywhere after the cluster has formed, so that they meet every part of the workload.
-fn shape(dice: &mut Dice, datacenter: &Datacenter) -> Shape {
+fn shape(dice: &mut Dice, datacenter: &Scenario) -> Shape {
     let mut shape = Shape::plain(datacenter.members_len());
     if let Start::Cold { boot, join, .. } = &datacenter.start {
         shape.boots.clone_from(boot);
@@ -179,7 +179,7 @@ fn shape(dice: &mut Dice, datacenter: &Datacenter) -> Shape {
 }
 
 /// Gives the drawn blocks the datacenter's hosts and services, and keeps them from changing its settings.
-fn adapt(dice: &mut Dice, datacenter: &Datacenter, draft: &mut Draft) {
+fn adapt(dice: &mut Dice, datacenter: &Scenario, draft: &mut Draft) {
     let services = datacenter.servers().map_or(&[][..], |it| &it.services);
     let timed = draft.faults.iter_mut().chain(&mut draft.works).map(|(_, block)| block);
     for block in timed.chain(&mut draft.hosts) {
@@ -204,7 +204,7 @@ fn adapt(dice: &mut Dice, datacenter: &Datacenter, draft: &mut Draft) {
 }
 
 /// The name of the host that the swarm calls `drawn`; `None`: that is no host.
-fn real_name(datacenter: &Datacenter, drawn: &str) -> Option<String> {
+fn real_name(datacenter: &Scenario, drawn: &str) -> Option<String> {
     let number: NodeIndex = drawn.trim_start_matches(char::is_alphabetic).parse().ok()?;
     let node = number.checked_sub(1)?;
     (name(node as usize) == drawn).then(|| datacenter.node_name(node).to_owned())

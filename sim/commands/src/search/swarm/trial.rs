@@ -8,7 +8,6 @@ use std::sync::Once;
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_engine::check::{Excuses, RareStates, Standing};
-use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
@@ -78,7 +77,7 @@ impl Trial {
                 run.stop().into_root()
             })
         };
-        let PoolRun { result, excuses, rare, .. } = match once(false) {
+        let mut result = match once(false) {
             Ok(run) => run,
             Err(text) => {
                 let failure = Failure { invariant: PANIC.into(), at: reached.get(), text };
@@ -86,7 +85,7 @@ impl Trial {
             }
         };
         let (mut failures, one) = (failures(&result), result.trace_hash);
-        let text = match twice.then(|| once(true).map(|it| it.result.trace_hash)) {
+        let text = match twice.then(|| once(true).map(|it| it.trace_hash)) {
             Some(Ok(other)) if other != one => Some(format!(
                 "the first run has the trace hash {one:016x} and the second {other:016x}"
             )),
@@ -97,7 +96,9 @@ impl Trial {
         };
         let at = spec.root().duration;
         failures.extend(text.map(|text| Failure { invariant: REPLAY.into(), at, text }));
-        (Self { result: Some(result), failures }, Coverage { excuses, rare })
+        let coverage =
+            Coverage { excuses: std::mem::take(&mut result.excuses), rare: result.rare.take() };
+        (Self { result: Some(result), failures }, coverage)
     }
 
     /// The trace hash; `None`: it panicked.

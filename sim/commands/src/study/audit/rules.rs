@@ -7,7 +7,6 @@ use uwasa_core::pool::NodeId;
 use uwasa_core::trace::MemberStatus;
 use uwasa_sim_base::{Nanos, NodeIndex, count, parallel, seconds};
 use uwasa_sim_engine::observer::Observer;
-use uwasa_sim_engine::results::PoolRun;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
@@ -155,7 +154,7 @@ fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situ
             ))
         });
     let running = (0..world.node_count()).filter(|host| world.node(*host).is_some()).count();
-    let PoolRun { mut result, recovery, membership, .. } = simulation.finish().into_root();
+    let mut result = simulation.finish().into_root();
     result.events.retain(|it| it.name != LOAD);
     result.queries.retain(|it| it.name != LOAD);
     let within = situation.delivery_within * 1_000_000;
@@ -165,7 +164,7 @@ fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situ
     let replies = || result.queries.iter().flat_map(|it| it.acks.iter().chain(&it.responses));
     let censored = delays().copied().chain(std::iter::repeat(within)).take(audience as usize);
     // A member that has lost a vote about its name and stopped leaves the others in agreement.
-    let whole_again = recovery.whole_again.filter(|_| running == scenario.nodes.len());
+    let whole_again = result.recovery.whole_again.filter(|_| running == scenario.nodes.len());
     let sent = count(usize::try_from(result.totals.datagrams_sent).unwrap_or(usize::MAX));
     let is_mended = !scenario.faults.iter().any(|it| matches!(it.kind, FaultKind::Crash { .. }));
     [
@@ -175,7 +174,7 @@ fn measure(spec: &Spec, plugin: Option<&dyn Plugin>, seed: u64, situation: &Situ
         // A host that is back within seconds is not meant to be detected.
         detection_time(&result, scenario.duration).filter(|_| !situation.has_churn || is_mended),
         // Under Serf's rules every verdict after a repair is false, so it would flatter Uwasa's to leave out the late ones.
-        Some(count(result.false_failures.len()) + membership.late_verdicts as f64),
+        Some(count(result.false_failures.len()) + result.membership.late_verdicts as f64),
         time_to_heal(scenario, whole_again).filter(|_| is_mended),
         merges,
         Some(sent / count(running.max(1)) / seconds(scenario.duration)),

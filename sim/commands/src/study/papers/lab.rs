@@ -139,7 +139,7 @@ impl<'a> Lab<'a> {
         let options = Options { progress: Some(&stop_if_asked), ..Options::unchecked() };
         let tally = tally.map(|it| Box::new(it) as _);
         let spec = spec.for_seed(seed);
-        Simulation::observed(&spec, seed, &options, tally).finish().into_root().result
+        Simulation::observed(&spec, seed, &options, tally).finish().into_root()
     }
 
     fn counted(&self, spec: &Spec, seed: u64) -> Run {

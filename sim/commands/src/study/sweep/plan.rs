@@ -361,10 +361,7 @@ fn behaviour(plugin: Option<&dyn Plugin>) -> String {
     for canary in [CANARY, LARGE_CANARY].into_iter().chain(plugin.map(|_| SERVER_CANARY)) {
         match Spec::parse(canary, Path::new("canary.toml"), &[]) {
             Ok(spec) => {
-                hash ^= run(&spec, 1, &Options { plugin, ..Options::default() })
-                    .root()
-                    .result
-                    .trace_hash
+                hash ^= run(&spec, 1, &Options { plugin, ..Options::default() }).root().trace_hash
             }
             Err(errors) => return errors.to_string(),
         }

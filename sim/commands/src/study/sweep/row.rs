@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use uwasa_sim_base::{count, reached, seconds};
 use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, CONVERGED_AT, DATAGRAMS, FALSE_FAILED, FALSE_FAILURES,
     LAST_FAULT, Metric, PROBES_FAILED, RECOVERY, REFUTATIONS, SUSPICIONS, Values, walk,
 };
-use uwasa_sim_engine::results::metrics::{self, ClusterSize, Departure, EventSpread};
+use uwasa_sim_engine::results::metrics::{self, ClusterSize, Departure, EventSpread, SeedResult};
 use uwasa_sim_engine::results::query_names::{QueryName, query_names};
-use uwasa_sim_engine::results::{PoolRun, Run};
-use uwasa_sim_scenario::{Datacenter, Spec};
+use uwasa_sim_scenario::{Scenario, Spec};
 
 use super::clients::{ClientRow, RouteRow};
 use super::expectations::Expectation;
@@ -66,7 +66,7 @@ pub(super) struct DatacenterRow {
     pub(super) pool: PoolRow,
 }
 
-/// The figures of a [`PoolRun`]. Rows of older sweeps lack some metrics and the optional fields.
+/// The figures of a [`SeedResult`]. Rows of older sweeps lack some metrics and the optional fields.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct PoolRow {
     pub(crate) config_hash: String,
@@ -117,21 +117,20 @@ impl RunRow {
 }
 
 impl PoolRow {
-    pub(crate) fn of(pool: &Datacenter, run: &PoolRun) -> Self {
-        let result = &run.result;
+    pub(crate) fn of(pool: &Scenario, run: &SeedResult) -> Self {
         let verdict = |it: &metrics::Verdict| Verdict { held: it.held, at_s: it.at.map(seconds) };
         let layout = [&REQUIRED[..], &[BY_HEALTHY, BY_DEGRADED, LAST_FAULT, RECOVERY]].concat();
         Self {
             config_hash: format!("{:016x}", pool.config_hash),
-            trace_hash: format!("{:016x}", result.trace_hash),
+            trace_hash: format!("{:016x}", run.trace_hash),
             nodes: pool.members().len(),
             duration_s: seconds(pool.duration),
-            held: result.verdicts.iter().all(|verdict| verdict.held),
-            verdicts: result.verdicts.iter().map(verdict).collect(),
-            invariants: result.invariants.iter().map(invariant).collect(),
-            events: result.events.iter().map(event).collect(),
-            queries: query_names(std::slice::from_ref(result)).iter().map(query).collect(),
-            departures: result.departures.iter().map(gone).collect(),
+            held: run.verdicts.iter().all(|verdict| verdict.held),
+            verdicts: run.verdicts.iter().map(verdict).collect(),
+            invariants: run.invariants.iter().map(invariant).collect(),
+            events: run.events.iter().map(event).collect(),
+            queries: query_names(std::slice::from_ref(run)).iter().map(query).collect(),
+            departures: run.departures.iter().map(gone).collect(),
             values: Values::of(pool, run).select(&walk(&layout)),
             cluster_size: Some(Sizes::of(&run.recovery.cluster_size)),
             clients: run.writes.as_ref().map(ClientRow::of),

@@ -364,9 +364,8 @@ mod tests {
         let given: Vec<String> = given.map(|(key, value)| format!("{key} = {value}")).collect();
         let config = |config: &str| {
             let text = format!("title = \"t\"\nnodes = 3\nduration = \"9s\"\n{config}\n");
-            let scenario = Spec::parse(&text, Path::new("t.toml"), &[])
-                .map(|it| it.root().scenario.clone())
-                .unwrap();
+            let scenario =
+                Spec::parse(&text, Path::new("t.toml"), &[]).map(|it| it.root().clone()).unwrap();
             Options::clone(&scenario.config)
         };
         let given = format!("config = {{ preset = \"lan\", {} }}", given.join(", "));

@@ -392,7 +392,7 @@ mod tests {
             ask(&["detect=5s", "false-failures=1/node-week", "bytes=20kB/s", "t95=1s", "t100=3s"]);
         let text = scenario(&asked, &Setting::LOCAL, "1..30");
         let scenario = Spec::parse(&text, Path::new("tuned.toml"), &[])
-            .map(|it| it.root().scenario.clone())
+            .map(|it| it.root().clone())
             .unwrap_or_else(|it| panic!("{it}\n{text}"));
         assert_eq!(scenario.seeds.len(), 30);
         assert_eq!(scenario.expects.len(), 5 + 1 + 2);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, ProbeOutcome, Trace};
-use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, NodeIndex};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario};
 
 use crate::check::network::Quality;
 use crate::check::{Finding, GossipChecker, Kind, Map, Stage};
@@ -29,7 +29,7 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub(super) fn new(scenario: &Datacenter) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         let degrades = scenario.fault_kinds().any(|it| matches!(it, FaultKind::Degrade(_)));
         Self { is_lossy: Quality::of(scenario).is_lossy() || degrades, ..Self::default() }
     }

@@ -150,7 +150,7 @@ mod tests {
             config = { buggify = true, tombstone_timeout = '3s', reap_interval = '1s' }
             work = [{ at = '1s', leave = ['host4'] }]
             fault = [{ at = '16s', restart = ['host4'] }]";
-        let all = run(&Spec::of(text), 1, &Options::default()).into_root().result.invariants;
+        let all = run(&Spec::of(text), 1, &Options::default()).into_root().invariants;
         let it = all.iter().find(|it| it.name == "checkpoints").expect("it applies");
         assert_eq!(it.standing, Standing::Pass, "{it:?}");
         assert!(it.exercised > 100, "{it:?}");

@@ -10,7 +10,7 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
-use uwasa_sim_scenario::{Datacenter, JoinPlan, Nanos, NodeIndex, Servers, Start, WorkKind};
+use uwasa_sim_scenario::{JoinPlan, Nanos, NodeIndex, Scenario, Servers, Start, WorkKind};
 
 use crate::check::{Finding, GossipChecker, Kind, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment};
@@ -32,7 +32,7 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub(super) fn new(scenario: &Datacenter) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         let claims =
             (0..).zip(&scenario.nodes).filter_map(|(host, it)| Some((host, it.claim?.owner)));
         let takers: Vec<_> =
@@ -239,7 +239,7 @@ mod tests {
     const RETIRED_SEED: &str = include_str!("../../../../tests/mutants/retired_seed_reused.toml");
 
     fn standing(text: &str) -> Standing {
-        let all = run(&Spec::of(text), 1, &Options::default()).into_root().result.invariants;
+        let all = run(&Spec::of(text), 1, &Options::default()).into_root().invariants;
         all.iter().find(|it| it.name == "clusters_apart").expect("it applies").standing
     }
 
@@ -255,7 +255,7 @@ mod tests {
         let restart = "[[fault]]\nat = '50s'\nrestart = ['host2']\nevery = '1s'";
         let run =
             run(&Spec::of(&format!("{RETIRED_SEED}{restart}")), 1, &Options::default()).into_root();
-        assert!(run.result.invariants.iter().all(|it| it.standing != Standing::Fail));
+        assert!(run.invariants.iter().all(|it| it.standing != Standing::Fail));
         assert!(run.excuses.shares().iter().any(|it| it.reason == "merged clusters"));
     }
 }

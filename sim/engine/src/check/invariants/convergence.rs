@@ -19,7 +19,7 @@ mod stranded;
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
 use uwasa_core::trace::{MemberState, MemberStatus, Trace};
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::check::excuses::{FORGOTTEN, SPLIT};
 use crate::check::phase::SETTLE;
@@ -54,7 +54,7 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub(super) fn new(scenario: &Datacenter) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         Self { stranded: stranded::Stranded::new(scenario.script.clone()), ..Self::default() }
     }
 

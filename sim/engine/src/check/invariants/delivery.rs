@@ -14,7 +14,7 @@ use bytes::Bytes;
 use uwasa_core::command::Command;
 use uwasa_core::event::{Event, UserEvent};
 use uwasa_core::trace::{EventPath, Trace};
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::check::tampering::{Tamper, Topic};
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage};
@@ -35,7 +35,7 @@ pub(super) struct Checker {
 }
 
 impl Checker {
-    pub(super) fn new(scenario: &Datacenter) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         Self { timely: timely::Timely::new(scenario), ..Self::default() }
     }
 

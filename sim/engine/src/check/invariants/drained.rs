@@ -132,7 +132,7 @@ mod tests {
             "x".repeat(480)
         );
         let run = crate::run::run(&Spec::of(&text), 1, &crate::run::Options::default());
-        let verdict = run.root().result.invariants.iter().find(|it| it.name == "drained");
+        let verdict = run.root().invariants.iter().find(|it| it.name == "drained");
         assert_eq!(verdict.map(|it| it.violations), Some(0));
     }
 

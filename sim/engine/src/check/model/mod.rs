@@ -252,7 +252,7 @@ work = [
 
     fn violation(config: &str) -> Option<String> {
         let spec = Spec::of(&format!("{config}{SCENARIO}"));
-        let all = run(&spec, 1, &Options::default()).into_root().result.invariants;
+        let all = run(&spec, 1, &Options::default()).into_root().invariants;
         let it = all.into_iter().find(|it| it.name == "protocol").expect("it applies");
         assert!(it.exercised > 0);
         it.first.map(|it| it.text)

@@ -217,7 +217,7 @@ mod tests {
     }
 
     fn run_seed(spec: &Spec, seed: u64) -> SeedResult {
-        crate::run::run(spec, seed, &Options::default()).into_root().result
+        crate::run::run(spec, seed, &Options::default()).into_root()
     }
 
     fn run(rest: &str) -> SeedResult {
@@ -274,11 +274,12 @@ mod tests {
         let monitor: &mut dyn Any = &mut *simulation.root_mut().observers.monitor;
         monitor.downcast_mut::<PoolMonitor>().expect("of a run").oracle.coordinates.next =
             Nanos::MAX;
-        let alone = simulation.finish().into_root().result;
+        let alone = simulation.finish().into_root();
         assert!(looked_at.coordinates.len() > 50 && alone.coordinates.is_empty());
         assert_eq!(looked_at.trace_hash, alone.trace_hash);
         let rest = |result: SeedResult| {
-            let unseen = SeedResult { coordinates: Vec::new(), invariants: Vec::new(), ..result };
+            let (coordinates, invariants, excuses) = Default::default();
+            let unseen = SeedResult { coordinates, invariants, excuses, ..result };
             format!("{unseen:?}")
         };
         assert_eq!(rest(looked_at.clone()), rest(alone));

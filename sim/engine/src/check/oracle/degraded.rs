@@ -84,7 +84,7 @@ mod tests {
                     [[fault]]\nat = \"200s\"\ncut = { from = [\"host4\"], to = [\"host5\"] }\n";
         let degraded = Degraded::new(
             &Spec::parse(text, Path::new("t.toml"), &[])
-                .map(|it| it.root().scenario.clone())
+                .map(|it| it.root().clone())
                 .expect("a valid scenario"),
         );
         // Four probe intervals, six times as long without a witness.
@@ -112,7 +112,7 @@ mod tests {
             );
             let degraded = Degraded::new(
                 &Spec::parse(&text, Path::new("t.toml"), &[])
-                    .map(|it| it.root().scenario.clone())
+                    .map(|it| it.root().clone())
                     .expect("a valid scenario"),
             );
             (0..5).filter(|node| degraded.at(*node, 16 * SECOND)).collect()

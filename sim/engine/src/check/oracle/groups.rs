@@ -1,7 +1,7 @@
 //! The groups of members that a scenario's faults keep together.
 
 use uwasa_sim_base::PPM;
-use uwasa_sim_scenario::{Datacenter, Degradation, FaultKind, NodeIndex, Scenario};
+use uwasa_sim_scenario::{Degradation, FaultKind, NodeIndex, Scenario};
 
 use crate::net::cells::Cells;
 
@@ -21,7 +21,7 @@ pub(super) fn has_dead_links(scenario: &Scenario) -> bool {
     scenario.network.links.iter().any(|it| it.loss_ppm >= PPM)
 }
 
-pub(super) fn severs_links(pool: &Datacenter) -> bool {
+pub(super) fn severs_links(pool: &Scenario) -> bool {
     pool.has_cuts() || has_dead_links(pool) || pool.fault_kinds().any(|it| cut_ends(it).is_some())
 }
 

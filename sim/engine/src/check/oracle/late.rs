@@ -74,7 +74,7 @@ mod tests {
         let run = run(&spec(at + 2, &rest), 1, &Options::unchecked()).into_root();
         assert!(run.membership.accused.iter().any(|it| it.0 != observer), "the verdict stands");
         let name = format!("host{}", observer + 1);
-        let is_false = run.result.false_failures.iter().any(|it| it.observer == name);
+        let is_false = run.false_failures.iter().any(|it| it.observer == name);
         (is_false, run.membership.late_verdicts)
     }
 

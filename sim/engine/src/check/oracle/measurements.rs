@@ -25,7 +25,7 @@ impl Aftermath {
     }
 }
 
-/// What a run measured beyond its `SeedResult`.
+/// What a run measured about the views that members have of each other.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
     /// For each event, its spread among the nodes that its sender could reach; `None`: those were all.

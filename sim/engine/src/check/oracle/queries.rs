@@ -231,7 +231,7 @@ mod tests {
         let text = "title = \"T\"\nnodes = 3\nduration = \"9s\"\n[[work]]\nat = \"1s\"\n\
                     query = \"uptime\"\nack = true\nanswer = false\n";
         let scenario = uwasa_sim_scenario::Spec::parse(text, std::path::Path::new("x.toml"), &[])
-            .map(|it| it.root().scenario.clone());
+            .map(|it| it.root().clone());
         queries.asked[0].work = 0;
         let spread = &queries.spreads(&scenario.expect("a scenario"))[0];
         assert_eq!((spread.ended_after, spread.responses.is_none()), (Some(100), true));

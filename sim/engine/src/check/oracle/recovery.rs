@@ -86,7 +86,7 @@ mod tests {
     use uwasa_sim_scenario::Spec;
 
     use super::*;
-    use crate::results::PoolRun;
+    use crate::results::metrics::SeedResult;
     use crate::run::{Options, run};
 
     const SECOND: Nanos = 1_000_000_000;
@@ -136,7 +136,7 @@ mod tests {
     }
 
     /// Twelve members that know each other, for 200 s.
-    fn go(rest: &str) -> PoolRun {
+    fn go(rest: &str) -> SeedResult {
         let text = format!(
             "title = \"t\"\nnodes = 12\nduration = \"200s\"\nnetwork = {{ latency = \"1ms\" }}\n{rest}"
         );
@@ -149,10 +149,10 @@ mod tests {
     fn the_first_fault_does_not_freeze_the_answer() {
         let healed = go("[[fault]]\nat = \"10s\"\nfor = \"60s\"\npartition = [0.5, 0.5]\n\
                          [[expect]]\nwhole_again = { within = \"130s\" }\n");
-        assert_eq!(healed.result.converged_at, Some(0));
+        assert_eq!(healed.converged_at, Some(0));
         let after = healed.recovery.whole_again.expect("failed members are called again");
         assert!(0 < after && after < 130 * SECOND, "{after}");
-        let verdict = &healed.result.verdicts[0];
+        let verdict = &healed.verdicts[0];
         assert_eq!((verdict.held, verdict.at), (true, Some(70 * SECOND + after)));
         let seen = |at: usize| healed.recovery.cluster_size[at].seen_median;
         assert_eq!([seen(0), seen(10), seen(30)], [12, 6, 12]);
@@ -163,7 +163,7 @@ mod tests {
         let split = go("[[fault]]\nat = \"10s\"\npartition = [0.5, 0.5]\n\
                         [[expect]]\nwhole_again = { within = \"130s\" }\n");
         assert_eq!(split.recovery.whole_again, None);
-        let verdict = &split.result.verdicts[0];
+        let verdict = &split.verdicts[0];
         assert!(!verdict.held);
         assert_eq!(
             verdict.measured,
@@ -173,10 +173,10 @@ mod tests {
 
     #[test]
     fn a_leave_after_the_last_fault_is_another_story() {
-        let PoolRun { result, recovery, .. } = go("[[fault]]\nat = \"10s\"\ncrash = [\"host3\"]\n\
+        let result = go("[[fault]]\nat = \"10s\"\ncrash = [\"host3\"]\n\
                          [[work]]\nat = \"100s\"\nleave = [\"host5\"]\n");
         let noticed = result.departures[0].delays.last().copied();
-        assert_eq!(recovery.whole_again, noticed, "when the last one had noticed the crash");
+        assert_eq!(result.recovery.whole_again, noticed, "when the last one had noticed the crash");
     }
 
     /// Half an hour of pauses has no time after the last one, unless it ends before the run does.
@@ -197,12 +197,11 @@ mod tests {
     /// A member that cannot send calls others failed; those that hear of it from it, once it can, are not degraded.
     #[test]
     fn false_failures_are_told_apart_by_who_told_them() {
-        let PoolRun { result, recovery, .. } =
-            go("[[fault]]\nat = \"10s\"\nfor = \"60s\"\nblock = [\"host3\"]\n");
+        let result = go("[[fault]]\nat = \"10s\"\nfor = \"60s\"\nblock = [\"host3\"]\n");
         let by_host3 = result.false_failures.iter().filter(|it| it.observer == "host3").count();
         assert!(by_host3 > 0, "{:?}", result.false_failures);
-        assert_eq!(recovery.false_failures_told_by(true), by_host3);
+        assert_eq!(result.recovery.false_failures_told_by(true), by_host3);
         let others = result.false_failures.len() - by_host3;
-        assert_eq!(recovery.false_failures_told_by(false), others);
+        assert_eq!(result.recovery.false_failures_told_by(false), others);
     }
 }

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use uwasa_core::config::Options;
-use uwasa_sim_scenario::{Latency, Link, Network, NodeSpec, Scenario, Start};
+use uwasa_sim_scenario::{Latency, Link, Network, NodeSpec, Scenario};
 
 use super::*;
 use crate::net::Presence;
@@ -22,38 +22,22 @@ fn scenario(loss_ppm: u32) -> Scenario {
             claim: None,
         }
     };
-    Scenario {
-        name: "test".into(),
-        file: std::path::PathBuf::new(),
-        title: String::new(),
-        description: String::new(),
-        text: String::new(),
-        config_hash: 0,
-        seeds: vec![1],
-        duration: 1_000 * MS,
-        nodes: vec![node(1), node(2)],
-        start: Start::Warm,
-        config: Arc::new(Options::lan().validate().expect("the preset is valid")),
-        network: Network {
-            regions: vec!["default".into()],
-            links: vec![Link {
-                latency: Latency::Uniform { low: MS, high: 2 * MS },
-                jitter: 0,
-                loss_ppm,
-                duplicate_ppm: 0,
-                reorder_ppm: 0,
-                reorder_delay: 0,
-                stream_loss: true,
-            }],
-            bandwidth: 0,
-            receive_buffer: 0,
-        },
-        faults: Vec::new(),
-        workload: Vec::new(),
-        expects: Vec::new(),
-        unchecked: Vec::new(),
-        series_bucket: MS,
-    }
+    let config = Arc::new(Options::lan().validate().expect("the preset is valid"));
+    let network = Network {
+        regions: vec!["default".into()],
+        links: vec![Link {
+            latency: Latency::Uniform { low: MS, high: 2 * MS },
+            jitter: 0,
+            loss_ppm,
+            duplicate_ppm: 0,
+            reorder_ppm: 0,
+            reorder_delay: 0,
+            stream_loss: true,
+        }],
+        bandwidth: 0,
+        receive_buffer: 0,
+    };
+    Scenario::new(vec![node(1), node(2)], config, network, 1_000 * MS)
 }
 
 struct Lab {

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use uwasa_core::trace::{Cause, EventPath, MemberState, MemberStatus};
 use uwasa_core::why::{View, phrase};
-use uwasa_sim_scenario::{Datacenter, Nanos, happenings};
+use uwasa_sim_scenario::{Nanos, Scenario, happenings};
 
 use super::causes::{self, Causes};
 use super::document::{Document, view};
@@ -79,7 +79,7 @@ struct Writer<'a> {
 
 impl History {
     /// The whole history as a document.
-    pub fn to_document(&self, scenario: &Datacenter, seed: u64, trace_hash: u64) -> Document {
+    pub fn to_document(&self, scenario: &Scenario, seed: u64, trace_hash: u64) -> Document {
         let mut writer = Writer {
             history: self,
             causes: causes::find(&self.records),

@@ -22,7 +22,7 @@ use uwasa_core::event::Event;
 use uwasa_core::paged::PagedMap;
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{Cause, EventPath, IntentKind, MemberState, ProbeOutcome, Trace};
-use uwasa_sim_scenario::{Datacenter, Nanos, Start};
+use uwasa_sim_scenario::{Nanos, Scenario, Start};
 
 pub use self::document::Document;
 use self::probes::Probes;
@@ -96,7 +96,7 @@ pub struct History {
 
 impl History {
     /// `limit`: the maximum of records, raised to 1,000 for those of gossip.
-    pub fn of(scenario: &Datacenter, limit: usize) -> Self {
+    pub fn of(scenario: &Scenario, limit: usize) -> Self {
         Self {
             limit,
             warm: matches!(scenario.start, Start::Warm),

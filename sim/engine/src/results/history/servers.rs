@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::elections::{Elections, VoteMessage};
 use uwasa_core::collections::{CollectTree as _, Order as _};
 
-use uwasa_sim_scenario::{Datacenter, LookupKind, Nanos, Scenario, Servers, Watched};
+use uwasa_sim_scenario::{LookupKind, Nanos, Scenario, Servers, Watched};
 
 use crate::fact::{Claim, HostState, Moment, ServerFact, Sight};
 use crate::results::metrics::servers::{Act, Cut, End, Operation, Role, ServerHistory, State};
@@ -82,7 +82,7 @@ pub(super) struct Recorder {
 
 impl Recorder {
     /// `None`: the scenario has no servers. `limit`: the maximum of gossip records.
-    pub(super) fn new(scenario: &Datacenter, limit: usize) -> Option<Self> {
+    pub(super) fn new(scenario: &Scenario, limit: usize) -> Option<Self> {
         let plan = scenario.servers()?;
         let clients = plan.clients.iter().flat_map(|group| &group.on).copied().collect();
         let kept = ServerHistory {

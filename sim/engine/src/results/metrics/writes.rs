@@ -6,7 +6,7 @@ use super::Latencies;
 use super::impact::Impact;
 use super::servers::ServerHistory;
 
-/// What one run with servers measured beside its [`SeedResult`](super::SeedResult).
+/// What one run with servers measured about them and their clients.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Writes {
     /// Writes that were acknowledged.

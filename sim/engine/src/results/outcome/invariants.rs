@@ -1,7 +1,7 @@
 //! The verdict on each invariant over all seeds.
 
 use serde::Serialize;
-use uwasa_sim_scenario::{Datacenter, Nanos, Scenario};
+use uwasa_sim_scenario::{Nanos, Scenario};
 
 use crate::check::{self, Standing};
 use crate::results::metrics::SeedResult;
@@ -40,7 +40,7 @@ pub struct Failure {
 }
 
 /// Counts the verdicts of all seeds.
-pub(super) fn judge(scenario: &Datacenter, results: &[SeedResult]) -> Vec<InvariantOutcome> {
+pub(super) fn judge(scenario: &Scenario, results: &[SeedResult]) -> Vec<InvariantOutcome> {
     if results.iter().all(|result| result.invariants.is_empty()) {
         return Vec::new();
     }
@@ -102,7 +102,7 @@ mod tests {
         let text = "title = \"t\"\nnodes = 3\nduration = \"2s\"\nunchecked = [\"edges\"]\n";
         let spec = Spec::of(text);
         let mut results: Vec<_> =
-            (1..=3).map(|seed| run(&spec, seed, &Options::default()).into_root().result).collect();
+            (1..=3).map(|seed| run(&spec, seed, &Options::default()).into_root()).collect();
         let broken = &mut results[1].invariants[0];
         broken.standing = Standing::Fail;
         broken.first = Some(Violation { at: 7, text: "it fell".into() });

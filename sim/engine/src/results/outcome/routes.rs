@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use uwasa_sim_base::seconds;
-use uwasa_sim_scenario::{Datacenter, Nanos, RemoteClients, named};
+use uwasa_sim_scenario::{Nanos, RemoteClients, Scenario, named};
 
 use super::{Quantiles, figure};
 use crate::results::metrics::Route;
@@ -41,7 +41,7 @@ impl RouteFigures {
     ];
 
     /// All groups of all datacenters. `seeds` has the routes of each seed, by datacenter and group.
-    pub(crate) fn all(datacenters: &[Datacenter], seeds: &[Vec<Vec<Route>>]) -> Vec<Self> {
+    pub(crate) fn all(datacenters: &[Scenario], seeds: &[Vec<Vec<Route>>]) -> Vec<Self> {
         let mut all = Vec::new();
         for (from, scenario) in datacenters.iter().enumerate() {
             for (index, group) in scenario.servers().iter().flat_map(|it| &it.remote).enumerate() {

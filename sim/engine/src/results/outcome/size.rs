@@ -4,7 +4,7 @@ use serde::Serialize;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::seconds;
 
-use crate::results::metrics::{Aftermath, ClusterSize};
+use crate::results::metrics::{ClusterSize, SeedResult};
 
 /// How many members there are at one moment, and how many the living ones see, themselves included.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -23,12 +23,15 @@ pub struct SizeFigures {
 
 impl SizeFigures {
     /// Takes the samples of all seeds together; they are of the same moments.
-    pub fn all(seeds: &[Aftermath]) -> Vec<Self> {
+    pub fn all(seeds: &[SeedResult]) -> Vec<Self> {
         let Some(first) = seeds.first() else { return Vec::new() };
         let at = |(index, sample): (usize, &ClusterSize)| {
             let column = |pick: fn(&ClusterSize) -> u64| {
-                let mut values: Vec<u64> =
-                    seeds.iter().filter_map(|it| it.cluster_size.get(index)).map(pick).collect();
+                let mut values: Vec<u64> = seeds
+                    .iter()
+                    .filter_map(|it| it.recovery.cluster_size.get(index))
+                    .map(pick)
+                    .collect();
                 values.order();
                 values
             };
@@ -41,7 +44,7 @@ impl SizeFigures {
                 seen_most: column(|it| it.seen_most).last().copied().unwrap_or(0),
             }
         };
-        first.cluster_size.iter().enumerate().map(at).collect()
+        first.recovery.cluster_size.iter().enumerate().map(at).collect()
     }
 }
 

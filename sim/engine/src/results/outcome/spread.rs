@@ -91,7 +91,7 @@ mod tests {
                     [[work]]\nat = \"20s\"\nleave = [\"host3\"]\n";
         let spec = Spec::of(text);
         let mut results: Vec<_> =
-            (1..=2).map(|seed| run(&spec, seed, &Options::default()).into_root().result).collect();
+            (1..=2).map(|seed| run(&spec, seed, &Options::default()).into_root()).collect();
         results[1].departures.remove(0);
         let figures = departures(&results);
         let seeds = |index: usize| (figures[index].node.as_str(), figures[index].t100.seeds);

@@ -2,7 +2,7 @@
 
 use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_sim_base::{PPM, percent, short_seconds};
-use uwasa_sim_scenario::{Datacenter, ExpectKind, NodeIndex, Scenario};
+use uwasa_sim_scenario::{Expect, ExpectKind, NodeIndex, Scenario};
 
 /// What it means that a cluster is whole again. `oracle::Whole` looks for the moment.
 pub const WHOLE_AGAIN: &str = "Converged: every live member sees exactly the live members as alive, and none is declared failed later. The time counts from the \
@@ -139,10 +139,10 @@ fn serf_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
 }
 
 /// The words for `whole_again` if the last fault ends at another time in each seed.
-pub(super) fn recovery_in_words(pool: &Datacenter, index: usize) -> Option<String> {
-    let ExpectKind::ConvergedBy { by } = pool.expects[index].kind else { return None };
+pub(super) fn recovery_in_words(pool: &Scenario, expect: &Expect) -> Option<String> {
+    let ExpectKind::ConvergedBy { by } = expect.kind else { return None };
     let within = short_seconds(by.checked_sub(pool.last_fault()?)?);
-    (pool.draws_per_seed() && pool.after_last_fault.contains(&index)).then(|| {
+    (pool.draws_per_seed() && expect.after_last_fault).then(|| {
         format!("{within} s after the last fault every node sees exactly the live nodes as alive or suspect")
     })
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use uwasa_sim_base::{seconds, short_seconds, trimmed};
-use uwasa_sim_scenario::{Datacenter, Measure, Objective, Scale, Scenario, WritesAgain};
+use uwasa_sim_scenario::{Measure, Objective, Scale, Scenario, WritesAgain};
 
 use super::{
     ExpectOutcome, Quantiles, RequestFigures, ZoneFigures, latency, tally, times, times_in_words,
@@ -85,7 +85,7 @@ pub(super) type Counts<'a> = dyn Fn(usize, &Objective) -> Quantiles + 'a;
 
 /// Judges the expectations about servers. Their verdicts follow those of the others.
 pub(super) fn judge(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     results: &[SeedResult],
     counts: &Counts<'_>,
 ) -> Vec<ExpectOutcome> {

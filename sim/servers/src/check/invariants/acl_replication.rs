@@ -7,7 +7,7 @@ use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::fact::acl::{AclEvent, Login, Object, Use, Verdict};
 use uwasa_sim_engine::fact::{ServerFact, WanFact};
-use uwasa_sim_scenario::{Datacenter, FaultKind, Nanos, NodeIndex, Servers};
+use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, Servers};
 
 use crate::check::acl::{Case, History, Laps, Window, is_wall_clock_set};
 use crate::check::wan::{Truth, WanChecker};
@@ -96,7 +96,7 @@ impl Checker {
     }
 }
 
-fn has_right_time(datacenter: &Datacenter, node: NodeIndex, at: Nanos) -> bool {
+fn has_right_time(datacenter: &Scenario, node: NodeIndex, at: Nanos) -> bool {
     !datacenter.faults.iter().any(|it| it.at <= at && matches!(it.kind, FaultKind::Clock { .. }))
         && !datacenter.servers().is_some_and(|it| is_wall_clock_set(it, node, at))
 }

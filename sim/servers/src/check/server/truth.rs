@@ -486,7 +486,7 @@ impl Truth {
     ) {
         let kind = &scenario.faults[fault as usize].kind;
         let Some(nodes) = kind.nature().nodes else { return self.disturb_links(kind) };
-        let adds_server = self.plan.new_servers.iter().any(|new| new.fault == fault);
+        let adds_server = kind.makes_servers();
         let stays_open = match kind {
             FaultKind::Clock { drift_ppm, .. } => *drift_ppm != 0,
             FaultKind::Pause { cycle, .. } | FaultKind::Block { cycle, .. } => cycle.is_some(),

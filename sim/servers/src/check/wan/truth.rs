@@ -6,7 +6,7 @@ use uwasa_core::time::SECOND;
 use uwasa_sim_base::seconds;
 use uwasa_sim_engine::fact::acl::AclEvent;
 use uwasa_sim_engine::fact::{CallResult, Knowledge, RemoteCall, WanFact, WanPath, WriteId};
-use uwasa_sim_scenario::{Datacenter, Nanos, RemoteClients, RemoteVerb};
+use uwasa_sim_scenario::{Nanos, RemoteClients, RemoteVerb, Scenario};
 
 const RECOVERS_WITHIN: Nanos = 10 * SECOND;
 /// How long a datacenter must have been stable: by then its agents have left their failed servers.
@@ -29,7 +29,7 @@ struct Gossip {
 
 #[derive(Debug)]
 pub(crate) struct Truth<'a> {
-    pub(crate) datacenters: &'a [Datacenter],
+    pub(crate) datacenters: &'a [Scenario],
     /// Where each write was applied last: the datacenter, with Raft cluster and log index.
     pub(crate) applied: BTreeMap<WriteId, (usize, (u64, u64))>,
     /// Each path, and since when it is of its kind.
@@ -46,7 +46,7 @@ pub(crate) struct Truth<'a> {
 }
 
 impl<'a> Truth<'a> {
-    pub(super) fn new(datacenters: &'a [Datacenter]) -> Self {
+    pub(super) fn new(datacenters: &'a [Scenario]) -> Self {
         Self {
             datacenters,
             applied: BTreeMap::new(),
@@ -122,7 +122,7 @@ impl<'a> Truth<'a> {
     /// The part of the run that a request stands for, among those of all clients.
     pub(crate) fn share(&self, from: usize, call: &RemoteCall) -> Nanos {
         let groups =
-            self.datacenters.iter().filter_map(Datacenter::servers).flat_map(|it| &it.remote);
+            self.datacenters.iter().filter_map(Scenario::servers).flat_map(|it| &it.remote);
         let since = self.ended.get(&(from, call.client)).copied().unwrap_or(call.began);
         call.ended.saturating_sub(since) / groups.map(|it| it.on.len() as u64).sum::<u64>().max(1)
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use uwasa_core::time::SECOND;
 use uwasa_sim_base::{Nanos, NodeIndex};
-use uwasa_sim_scenario::Datacenter;
+use uwasa_sim_scenario::Scenario;
 
 use super::record::{MemberId, Record, Sent};
 
@@ -33,7 +33,7 @@ pub(crate) struct Difference {
 }
 
 pub(super) fn differences(
-    scenario: &Datacenter,
+    scenario: &Scenario,
     serf: &Record,
     own: &Record,
 ) -> BTreeSet<Difference> {
@@ -87,12 +87,7 @@ pub(super) fn differences(
 }
 
 /// The exceptions: repeats, and history that the host has not asked for.
-fn may_miss(
-    id: MemberId,
-    payload: &Bytes,
-    scenario: &Datacenter,
-    [serf, own]: [&Record; 2],
-) -> bool {
+fn may_miss(id: MemberId, payload: &Bytes, scenario: &Scenario, [serf, own]: [&Record; 2]) -> bool {
     let (member, sent) = (&serf.members[&id], &serf.sent[payload]);
     let has_flag = scenario.script.replaying.contains(&id.0);
     let mut earlier = own.members.range((id.0, 0)..id);

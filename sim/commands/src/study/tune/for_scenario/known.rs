@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use uwasa_sim_scenario::{Datacenter, Nanos, format_duration};
+use uwasa_sim_scenario::{Nanos, Scenario, format_duration};
 
 /// A setting for which there are usual values.
 pub(super) struct Known {
@@ -13,13 +13,13 @@ pub(super) struct Known {
     /// Whether it is searched without `--vary`, if the agent has it.
     pub(super) is_usual: bool,
     /// Its value in a datacenter; `None`: that has no servers.
-    pub(super) read: fn(&Datacenter) -> Option<String>,
+    pub(super) read: fn(&Scenario) -> Option<String>,
 }
 
 const fn usual(
     key: &'static str,
     ladder: &'static str,
-    read: fn(&Datacenter) -> Option<String>,
+    read: fn(&Scenario) -> Option<String>,
 ) -> Known {
     Known { key, ladder, is_usual: true, read }
 }
@@ -27,7 +27,7 @@ const fn usual(
 const fn rare(
     key: &'static str,
     ladder: &'static str,
-    read: fn(&Datacenter) -> Option<String>,
+    read: fn(&Scenario) -> Option<String>,
 ) -> Known {
     Known { key, ladder, is_usual: false, read }
 }

@@ -139,7 +139,7 @@ mod tests {
 
     fn violation(rest: &str) -> String {
         let spec = Spec::of(&format!("title = 't'\nnodes = 3\nduration = '12m'\n{rest}"));
-        let all = run(&spec, 1, &Options::default()).into_root().result.invariants;
+        let all = run(&spec, 1, &Options::default()).into_root().invariants;
         let it = all.into_iter().find(|it| it.name == "convergence").expect("it applies");
         it.first.map(|it| it.text).unwrap_or_default()
     }

@@ -2,7 +2,7 @@
 
 use uwasa_core::command::Command;
 use uwasa_core::trace::{EventPath, Trace};
-use uwasa_sim_scenario::{Datacenter, Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::check::{Finding, Map, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment};
@@ -32,7 +32,7 @@ pub(super) struct Timely {
 }
 
 impl Timely {
-    pub(super) fn new(scenario: &Datacenter) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         let replays =
             |host: &NodeIndex| Driver::of(scenario.buggify_driver, &scenario.script, *host).replays;
         let hosts = (0..).take(scenario.nodes.len());
