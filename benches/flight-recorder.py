@@ -118,6 +118,8 @@ def one_run(args: argparse.Namespace, run: int) -> tuple[int, int, int, list[str
                 wrong.append(f"run {run}: {done.stdout}{done.stderr}")
                 continue
             summary = json.loads((home / "out" / file.stem / "replay.json").read_text())
+            if not summary["is_replayed"]:
+                wrong.append(f"run {run}: build serf and sim from the same commit")
             inputs += summary["inputs"]
             verdicts += sum(it["text"] == "failed" for member in summary["members"] for it in member["changes"])
         return len(files), inputs, verdicts, wrong

@@ -5,6 +5,8 @@
 
 use core::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 use crate::command::JoinFailure;
 use crate::ids::{NodeId, StreamId, Vsn};
 use crate::msg::serf::SerfMessageType;
@@ -53,7 +55,7 @@ pub enum Fault {
 }
 
 /// How a ping over a stream ended.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum StreamPing {
     /// The member acked.

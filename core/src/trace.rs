@@ -70,7 +70,7 @@ pub enum Cause {
 }
 
 /// How a probe round ended.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum ProbeOutcome {
     /// Acked on the direct path within the probe timeout.
     Direct {
@@ -102,7 +102,7 @@ pub enum EventPath {
 }
 
 /// What a node was accused of.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Accusation {
     /// An alive message with a profile or incarnation that it did not announce, usually from its previous run.
     Alive,

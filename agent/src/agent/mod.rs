@@ -330,7 +330,7 @@ impl AgentHandle {
     /// # Errors
     /// The file cannot be created.
     pub fn start_recorder(&self, settings: &FlightSettings) -> Result<FlightGuard, FlightError> {
-        let file = settings.create()?;
+        let file = settings.create(crate::release::commit())?;
         let guard = file.guard();
         self.record(file);
         Ok(guard)

@@ -169,13 +169,12 @@ impl Node {
         Some(standing)
     }
 
-    /// Whether the host of an absent member has accepted a connection on which no ack has come for a probe interval.
-    pub(crate) fn is_silent_on_stream(&self, node: NodeId) -> bool {
+    /// The absent members whose hosts have accepted a connection on which no ack has come for a probe interval.
+    pub(crate) fn silent_on_streams(&self) -> impl Iterator<Item = NodeId> {
         let later = self.now + self.config.tcp_timeout;
-        self.streams.sessions.values().any(|it| {
-            it.role == Role::Seek { node }
-                && it.is_connected
-                && it.deadline + self.config.probe_interval <= later
+        self.streams.sessions.values().filter_map(move |it| {
+            let Role::Seek { node } = it.role else { return None };
+            (it.is_connected && it.deadline + self.config.probe_interval <= later).then_some(node)
         })
     }
 }

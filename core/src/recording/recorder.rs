@@ -1,4 +1,4 @@
-//! Records the inputs of a node.
+//! Records the inputs of a node, and what the node concludes from them.
 
 use core::net::SocketAddr;
 
@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use super::batch::Batch;
 use super::entry::Recorded;
-use super::ring::{Header, Ring, Write};
+use super::ring::{self, Header, Ring, VERSION, Write};
 use crate::io::{Cx, Input, OpId, Outbox, Stored, StreamId, StreamInput};
 use crate::msg::swim::MessageType;
 use crate::node::Node;
@@ -15,6 +15,7 @@ use crate::pool::{NodeId, Pool};
 use crate::stats::DropReason;
 use crate::time::{Instant, SECOND};
 use crate::trace::{ProbeOutcome, Trace};
+use crate::why::{Conclusions, Source, Witness};
 use crate::wire::redact::Redactor;
 use crate::wire::swim::{decode_alive, framed_push_pull};
 
@@ -37,11 +38,13 @@ pub struct RecorderOptions {
     pub secrets: bool,
     /// Unix time in nanoseconds at which the node's clock showed zero.
     pub origin_unix_nanos: u64,
+    /// The commit that the program was built from.
+    pub commit: &'static str,
 }
 
 impl Default for RecorderOptions {
     fn default() -> Self {
-        Self { bytes: 2 << 20, secrets: false, origin_unix_nanos: 0 }
+        Self { bytes: 2 << 20, secrets: false, origin_unix_nanos: 0, commit: "unknown" }
     }
 }
 
@@ -54,7 +57,8 @@ pub struct TooLarge {
     pub bytes: usize,
 }
 
-/// Records one node. Every call that changes the node goes through it, or is reported to it.
+/// Records one node. Every call that changes the node goes through it, or is reported to it. The conclusions need
+/// `Options::trace` and [`Outbox::listen`].
 #[derive(Debug)]
 pub struct Recorder {
     ring: Ring,
@@ -67,6 +71,7 @@ pub struct Recorder {
     writes: Vec<Write>,
     failure: Option<TooLarge>,
     batch: Batch,
+    witness: Witness,
     encode: fn(&Node, &Pool, Option<&Redactor>) -> Vec<u8>,
 }
 
@@ -78,6 +83,8 @@ impl Recorder {
         let redactor = Redactor::new(seed);
         let id = redactor.secret(&[0; 8]).iter().fold(0, |id, byte| id << 8 | u64::from(*byte));
         let header = Header {
+            version: VERSION,
+            build: ring::build(options.commit),
             id,
             origin_unix_nanos: options.origin_unix_nanos,
             has_secrets: options.secrets,
@@ -92,6 +99,7 @@ impl Recorder {
             writes: vec![header],
             failure: None,
             batch: Batch::default(),
+            witness: Witness::new(),
             // Inlined, the large encoder is compiled only into what records.
             encode: |node, pool, redactor| {
                 let body = rmp_serde::to_vec_named(&node.checkpoint(pool, redactor));
@@ -123,6 +131,11 @@ impl Recorder {
         };
         let [undecryptable, refused] = dropped(node);
         let datagram = if let Input::Datagram { bytes, .. } = input { bytes } else { &[] };
+        let source = match input {
+            Input::Datagram { from, .. } => Source::Datagram(from),
+            Input::Stream { .. } => peer.map_or(Source::Own, Source::Stream),
+            Input::Timeout | Input::Command { .. } => Source::Own,
+        };
         let (recorded, peer) = match input {
             Input::Datagram { from, .. } => {
                 node.handle(input, cx);
@@ -153,6 +166,7 @@ impl Recorder {
         }
         messages.for_each(|message| self.batch.add_message(message));
         cx.out.return_scratch(scratch);
+        self.witness.observe(node, cx.pool, source, cx.out);
         self.push(node, peer, recorded, Some(cx.out));
     }
 
@@ -163,7 +177,7 @@ impl Recorder {
 
     /// Call this after [`Node::move_to`], before the outbox is drained.
     pub fn moved(&mut self, node: &Node, addr: SocketAddr, out: &Outbox) {
-        self.push(node, None, Recorded::Moved(addr), Some(out));
+        self.push_call(node, Recorded::Moved(addr), out);
     }
 
     /// Call this after [`Node::rejoin_seeds`], before the outbox is drained.
@@ -175,12 +189,12 @@ impl Recorder {
         replay_events: bool,
         out: &Outbox,
     ) {
-        self.push(node, None, Recorded::RejoinSeeds(op, seeds, replay_events), Some(out));
+        self.push_call(node, Recorded::RejoinSeeds(op, seeds, replay_events), out);
     }
 
     /// Call this after [`Node::test_path`], before the outbox is drained.
     pub fn path_tested(&mut self, node: &Node, member: NodeId, out: &Outbox) {
-        self.push(node, None, Recorded::TestPath(member), Some(out));
+        self.push_call(node, Recorded::TestPath(member), out);
     }
 
     /// Call this after [`Node::forget_old_profiles`].
@@ -264,6 +278,11 @@ impl Recorder {
         }
     }
 
+    fn push_call(&mut self, node: &Node, call: Recorded, out: &Outbox) {
+        self.witness.observe_call(node, out);
+        self.push(node, None, call, Some(out));
+    }
+
     fn push(
         &mut self,
         node: &Node,
@@ -298,7 +317,7 @@ impl Recorder {
         if is_large || self.batch.is_full(frame_bytes) {
             self.batch.encode(self.redactor.as_ref(), &mut self.entries);
         }
-        if self.entries.len() >= frame_bytes {
+        if self.entries.len() + self.witness.pending_bytes() >= frame_bytes {
             self.end_frame();
         }
     }
@@ -308,7 +327,8 @@ impl Recorder {
         self.batch.encode(self.redactor.as_ref(), &mut self.entries);
         let entries = core::mem::take(&mut self.entries);
         if !entries.is_empty() {
-            let len = self.write(false, &entries);
+            let conclusions = self.witness.take();
+            let len = self.write(false, &conclusions, &entries);
             self.since_checkpoint = self.since_checkpoint.map(|bytes| bytes + len);
         }
     }
@@ -318,14 +338,22 @@ impl Recorder {
             return;
         }
         self.end_frame();
-        let body = (self.encode)(node, pool, self.redactor.as_ref());
-        self.write(true, &body);
+        let state = (self.encode)(node, pool, self.redactor.as_ref());
+        let conclusions = self.witness.checkpoint(node, pool);
+        self.write(true, &conclusions, &state);
         self.since_checkpoint = Some(0);
     }
 
     /// Returns the length of the frame.
-    fn write(&mut self, is_checkpoint: bool, body: &[u8]) -> usize {
-        self.ring.frame(is_checkpoint, body, &mut self.writes).unwrap_or_else(|bytes| {
+    fn write(&mut self, is_checkpoint: bool, conclusions: &Conclusions, rest: &[u8]) -> usize {
+        let mut body = vec![0; 4];
+        rmp_serde::encode::write(&mut body, conclusions)
+            .expect("plain data is written into memory");
+        // The ring refuses a frame long before its length overflows.
+        let len = u32::try_from(body.len() - 4).unwrap_or(u32::MAX);
+        body[..4].copy_from_slice(&len.to_le_bytes());
+        body.extend_from_slice(rest);
+        self.ring.frame(is_checkpoint, &body, &mut self.writes).unwrap_or_else(|bytes| {
             self.failure = Some(TooLarge { bytes });
             0
         })

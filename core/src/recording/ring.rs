@@ -1,22 +1,26 @@
 //! The file of a flight recording. Numbers are little-endian.
 //!
 //! ```text
-//! header  MAGIC | u32 version | u64 id | u64 Unix time of the node's clock origin, in ns | u8 has secrets | padding to 64
+//! header  MAGIC | u32 version | u64 id | u64 Unix time of the node's clock origin, in ns | u8 has secrets | 27 bytes build
 //! frame   FRAME_MAGIC | u32 CRC-32 of id and the rest | u64 sequence number | u8 flags | u32 length | body
+//! body    u32 length of the conclusions | conclusions | the node's state in a checkpoint, else a series of inputs
 //! ```
 //!
 //! Frames follow each other after the header. One that does not fit before the end of the ring starts over behind the header,
 //! and the unused end is zeroed. A reader scans for frames with a valid checksum and sorts them, so a torn write costs only the
-//! frames that it touches. A body is a checkpoint or a series of entries in MessagePack, compressed as an LZ4 block if it is
-//! large.
+//! frames that it touches. The parts of a body are MessagePack, and a large body is compressed as an LZ4 block.
+//!
+//! The build is text, padded with zeros: the release number, a space, and the start of the commit. Only that build decodes the
+//! states and the inputs, so their encoding may change freely as long as those of format 1 still decode. Format 1, which releases
+//! up to 0.1.7 wrote, has no build and no conclusions.
 
 use lz4_flex::block::uncompressed_size;
 use thiserror::Error;
 
 use crate::collections::Order as _;
 
-/// Version of the format.
-pub const VERSION: u32 = 1;
+/// Version of the format that is written. All earlier ones are read too.
+pub const VERSION: u32 = 2;
 /// Smallest file.
 pub const RING_BYTES_MIN: usize = 64 << 10;
 /// Largest file.
@@ -26,6 +30,7 @@ pub const START_BYTES: usize = HEADER_BYTES + FRAME_HEADER_BYTES;
 
 const MAGIC: &[u8; 16] = b"\x89uwasa-flight\r\n\0";
 const HEADER_BYTES: usize = 64;
+const BUILD_BYTES: usize = 27;
 const FRAME_MAGIC: &[u8; 4] = b"\xf1rm\x0e";
 const FRAME_HEADER_BYTES: usize = 21;
 const CHECKPOINT: u8 = 1;
@@ -46,7 +51,7 @@ pub enum RecordingError {
     Header,
     /// It has another version.
     #[error(
-        "it has format {0}, and this version reads format {VERSION}: use the version of the agent that wrote it"
+        "it has format {0}, and this version reads formats 1 to {VERSION}: use a version at least as new as the agent that wrote it"
     )]
     Version(u32),
     /// No checkpoint is intact.
@@ -80,10 +85,23 @@ pub struct Write {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Header {
+    pub(super) version: u32,
     /// Random, so that bytes from the network or from an earlier recording never pass for a frame.
     pub(super) id: u64,
     pub(super) origin_unix_nanos: u64,
     pub(super) has_secrets: bool,
+    pub(super) build: [u8; BUILD_BYTES],
+}
+
+/// How a header names the build of this release from `commit`.
+pub(super) fn build(commit: &str) -> [u8; BUILD_BYTES] {
+    let (text, mut build) = (format!("{} {commit}", env!("CARGO_PKG_VERSION")), [0; BUILD_BYTES]);
+    build.iter_mut().zip(text.bytes()).for_each(|(place, byte)| *place = byte);
+    build
+}
+
+fn is_readable(version: u32) -> bool {
+    (1..=VERSION).contains(&version)
 }
 
 /// Whether a file begins like a flight recording.
@@ -95,8 +113,8 @@ pub fn is_recording(start: &[u8]) -> bool {
 /// Whether a recording of `len` bytes ends before its first frame does. `start` is its first [`START_BYTES`], or all of it.
 #[must_use]
 pub fn is_blank(start: &[u8], len: u64) -> bool {
-    let is_known =
-        start.strip_prefix(MAGIC).is_some_and(|it| it.starts_with(&VERSION.to_le_bytes()));
+    let version = start.strip_prefix(MAGIC).and_then(<[u8]>::first_chunk);
+    let is_known = version.is_some_and(|it| is_readable(u32::from_le_bytes(*it)));
     let frame = start.get(HEADER_BYTES..).filter(|it| it.starts_with(FRAME_MAGIC));
     let body = frame.and_then(|it| it.get(FRAME_HEADER_BYTES - 4..)?.first_chunk().copied());
     is_known && len < START_BYTES as u64 + u64::from(body.map_or(0, u32::from_le_bytes))
@@ -124,11 +142,11 @@ impl Ring {
     /// An empty ring, and its header.
     pub(super) fn new(header: Header, bytes: usize) -> (Self, Write) {
         let mut head = MAGIC.to_vec();
-        head.extend_from_slice(&VERSION.to_le_bytes());
+        head.extend_from_slice(&header.version.to_le_bytes());
         head.extend_from_slice(&header.id.to_le_bytes());
         head.extend_from_slice(&header.origin_unix_nanos.to_le_bytes());
         head.push(header.has_secrets.into());
-        head.resize(HEADER_BYTES, 0);
+        head.extend_from_slice(&header.build);
         let bytes = bytes.clamp(RING_BYTES_MIN, RING_BYTES_MAX);
         (
             Self { id: header.id, bytes, offset: HEADER_BYTES, lap_end: 0, sequence: 0 },
@@ -211,6 +229,17 @@ impl<'a> Frame<'a> {
         lz4_flex::decompress(block, size).map_err(|error| self.corrupt(error))
     }
 
+    /// The two parts of a body of format 2: the conclusions, and the state or the inputs.
+    pub(super) fn parts(&self) -> Result<(Vec<u8>, Vec<u8>), RecordingError> {
+        let body = self.body()?;
+        let parts = body.split_first_chunk().and_then(|(len, rest)| {
+            rest.split_at_checked(usize::try_from(u32::from_le_bytes(*len)).ok()?)
+        });
+        let (conclusions, rest) =
+            parts.ok_or_else(|| self.corrupt("its conclusions are cut short"))?;
+        Ok((conclusions.to_vec(), rest.to_vec()))
+    }
+
     pub(super) fn corrupt(&self, reason: impl ToString) -> RecordingError {
         RecordingError::Corrupt { frame: self.sequence, reason: reason.to_string() }
     }
@@ -224,14 +253,18 @@ pub(super) fn read(file: &[u8]) -> Result<(Header, Vec<Frame<'_>>), RecordingErr
         let (id, rest) = rest.split_first_chunk()?;
         let (origin, rest) = rest.split_first_chunk()?;
         let (id, origin_unix_nanos) = (u64::from_le_bytes(*id), u64::from_le_bytes(*origin));
-        Some((
-            u32::from_le_bytes(*version),
-            Header { id, origin_unix_nanos, has_secrets: *rest.first()? != 0 },
-        ))
+        let (has_secrets, build) = (*rest.first()? != 0, *rest.last_chunk()?);
+        Some(Header {
+            version: u32::from_le_bytes(*version),
+            id,
+            origin_unix_nanos,
+            has_secrets,
+            build,
+        })
     };
-    let (version, header) = fields().ok_or(RecordingError::Header)?;
-    if version != VERSION {
-        return Err(RecordingError::Version(version));
+    let header = fields().ok_or(RecordingError::Header)?;
+    if !is_readable(header.version) {
+        return Err(RecordingError::Version(header.version));
     }
     let mut frames = Vec::new();
     while !rest.is_empty() {
@@ -273,7 +306,13 @@ mod tests {
 
     #[test]
     fn frames_behind_the_end_of_a_shorter_lap_do_not_read_as_a_gap() {
-        let header = Header { id: 7, origin_unix_nanos: 0, has_secrets: false };
+        let header = Header {
+            version: VERSION,
+            id: 7,
+            origin_unix_nanos: 0,
+            has_secrets: false,
+            build: build(""),
+        };
         let (mut ring, head) = Ring::new(header, RING_BYTES_MIN);
         let (mut file, mut rng) = (head.bytes, ChaCha8Rng::seed_from_u64(1));
         for sequence in 0..300 {

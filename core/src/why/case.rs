@@ -10,7 +10,7 @@ use crate::time::{Instant, SECOND};
 use crate::trace::{MemberState, ProbeOutcome};
 
 /// How long trouble is taken to have the same cause.
-const MEMORY: u64 = 60 * SECOND;
+pub(super) const MEMORY: u64 = 60 * SECOND;
 
 /// The evidence about one verdict.
 pub(super) struct Case<'a> {

@@ -3,6 +3,8 @@
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, VecDeque};
 
+use serde::{Deserialize, Serialize};
+
 use super::View;
 use super::link::Link;
 use crate::io::{Outbox, Stored};
@@ -20,7 +22,7 @@ const ENTRIES_MAX: usize = 48;
 const PENDING_MAX: usize = 64;
 
 /// Where an input came from.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Source {
     /// A timer or a command.
     Own,
@@ -30,10 +32,16 @@ pub enum Source {
     Stream(SocketAddr),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// By sender: how many datagrams no key decrypted, and when the last one came.
+pub(super) type Undecryptable = VecDeque<(SocketAddr, u64, Instant)>;
+
+/// Flight recordings store this and [`Entry`]: `conclusions.rs` says how they may change.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum What {
-    /// The view with which a replay begins.
+    /// The view in a checkpoint of a recording.
     Held,
+    /// A period of a recording begins that cannot be replayed.
+    Unreplayed,
     Edge {
         to: Option<MemberState>,
         incarnation: u32,
@@ -70,7 +78,19 @@ pub(super) enum What {
     Stalled(u64),
 }
 
-#[derive(Clone, Copy, Debug)]
+impl What {
+    /// Replaces the id of the accuser, if there is one.
+    pub(super) fn map_accuser(&mut self, map: &dyn Fn(NodeId) -> Option<NodeId>) {
+        if let Self::Refuted { accuser, .. }
+        | Self::Deferred { accuser }
+        | Self::Edge { cause: Cause::Gossip { from: accuser }, .. } = self
+        {
+            *accuser = accuser.and_then(map);
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Entry {
     pub(super) at: Instant,
     pub(super) source: Source,
@@ -84,6 +104,12 @@ pub(super) struct Entry {
     pub(super) is_link_lossy: bool,
 }
 
+impl Entry {
+    pub(super) const fn new(at: Instant, what: What, view: View) -> Self {
+        Self { at, source: Source::Own, what, view, repeats: 0, last: at, is_link_lossy: false }
+    }
+}
+
 /// The evidence behind one node's verdicts: the last 48 observations each of up to 256 members. A cluster without trouble
 /// leaves none.
 #[derive(Debug, Default)]
@@ -93,12 +119,12 @@ pub struct Evidence {
     pub(super) members: BTreeMap<NodeId, VecDeque<Entry>>,
     /// Pings without an ack: sequence number, member, time.
     unanswered: VecDeque<(u32, NodeId, Instant)>,
-    /// By sender: how many datagrams no key decrypted, and when the last one came.
-    pub(super) undecryptable: VecDeque<(SocketAddr, u64, Instant)>,
+    pub(super) undecryptable: Undecryptable,
     pub(super) link: Link,
     /// The members with evidence that are suspected or failed, by address.
     accused: BTreeMap<SocketAddr, NodeId>,
     probe_started: Instant,
+    last_stall: Option<Instant>,
     /// The node's deadline after the last input.
     deadline: Option<Instant>,
 }
@@ -110,8 +136,8 @@ impl Evidence {
         Self::default()
     }
 
-    /// For a replay, which its file bounds.
-    pub(crate) fn unbounded() -> Self {
+    /// For a flight recording, which its file bounds.
+    pub(super) fn unbounded() -> Self {
         Self { is_unbounded: true, ..Self::default() }
     }
 
@@ -121,23 +147,18 @@ impl Evidence {
         self.unanswered.retain(|it| is_same(it.1));
         self.accused.retain(|_, id| is_same(*id));
         for entry in self.members.values_mut().flatten() {
-            if let What::Refuted { accuser, .. }
-            | What::Deferred { accuser }
-            | What::Edge { cause: Cause::Gossip { from: accuser }, .. } = &mut entry.what
-            {
-                accuser.take_if(|id| !is_same(*id));
-            }
+            entry.what.map_accuser(&|id| is_same(id).then_some(id));
         }
     }
 
-    /// A replay continues at a checkpoint: notes the views that the evidence does not lead to.
-    pub(crate) fn resume(&mut self, node: &Node, pool: &Pool) {
+    /// Starts over at a checkpoint of a recording, before which inputs may be missing and names may have been forgotten.
+    pub(super) fn resume(&mut self, node: &Node, pool: &Pool) {
+        self.members.clear();
+        self.retain(&|id| pool.known_name(id).is_some());
         self.deadline = node.deadline().map(|(at, _)| at);
-        for member in node.members(pool).filter(|member| member.id != node.id()) {
-            let known = self.members.get(&member.id).and_then(VecDeque::back);
-            if known.is_none_or(|entry| entry.view != view(node, member.id)) {
-                self.add(node, member.id, Source::Own, What::Held);
-            }
+        self.accused.clear();
+        for member in node.members(pool).filter(|member| is_accused(node, member.id)) {
+            self.accused.insert(member.profile.socket_addr(), member.id);
         }
     }
 
@@ -147,6 +168,7 @@ impl Evidence {
         let due = core::mem::replace(&mut self.deadline, node.deadline().map(|(at, _)| at));
         let late = due.map_or(0, |due| node.now().nanos_since(due));
         if late > duration_nanos(node.config().probe_timeout) {
+            self.last_stall = Some(node.now());
             self.add(node, node.id(), Source::Own, What::Stalled(late));
         }
         for effect in out.effects() {
@@ -172,7 +194,7 @@ impl Evidence {
                 && is_accused(node, subject)
                 && let Some(member) = node.member(subject, pool)
             {
-                if self.accused.len() >= 2 * MEMBERS_MAX {
+                if !self.is_unbounded && self.accused.len() >= 2 * MEMBERS_MAX {
                     self.accused.retain(|_, id| self.members.contains_key(id));
                 }
                 self.accused.insert(member.profile.socket_addr(), subject);
@@ -261,8 +283,8 @@ impl Evidence {
                 let place = self.unanswered.iter().position(|ping| ping.0 == seq_no)?;
                 let (_, member, sent) = self.unanswered.remove(place)?;
                 // An ack that has waited for this node says nothing about its sender.
-                let is_late =
-                    now > sent + node.config().probe_interval && !self.has_stalled(node.id(), sent);
+                let is_late = now > sent + node.config().probe_interval
+                    && self.last_stall.is_none_or(|at| at < sent);
                 (member, What::Acked { after: now.nanos_since(sent), is_late })
             }
             // The outcome of the probe tells that.
@@ -284,11 +306,6 @@ impl Evidence {
         })
     }
 
-    fn has_stalled(&self, me: NodeId, since: Instant) -> bool {
-        let mut own = self.members.get(&me).into_iter().flatten();
-        own.any(|entry| matches!(entry.what, What::Stalled(_)) && entry.at >= since)
-    }
-
     fn add(&mut self, node: &Node, member: NodeId, source: Source, what: What) {
         if !self.is_unbounded
             && self.members.len() >= MEMBERS_MAX
@@ -303,7 +320,12 @@ impl Evidence {
                 self.members.remove(&least);
             }
         }
-        let (at, view) = (node.now(), view(node, member));
+        let entry = Entry::new(node.now(), what, view(node, member));
+        self.push(member, Entry { source, is_link_lossy: self.link.is_lossy(member), ..entry });
+    }
+
+    /// Appends an entry, or counts it as a repetition of a recent one.
+    pub(super) fn push(&mut self, member: NodeId, new: Entry) {
         let entries = self.members.entry(member).or_default();
         // Attempts to reach an absent member go on for days, and must not displace the verdict.
         let repeats = |what: &What| {
@@ -312,16 +334,16 @@ impl Evidence {
                 || matches!(what, What::Deferred { .. })
         };
         let mut recent =
-            entries.iter_mut().rev().take_while(|it| repeats(&it.what) && it.view == view);
-        if let Some(same) = recent.find(|entry| entry.what == what) {
-            (same.repeats, same.last) = (same.repeats.saturating_add(1), at);
+            entries.iter_mut().rev().take_while(|it| repeats(&it.what) && it.view == new.view);
+        if let Some(same) = recent.find(|entry| entry.what == new.what) {
+            same.repeats = same.repeats.saturating_add(new.repeats).saturating_add(1);
+            same.last = new.last;
             return;
         }
         if !self.is_unbounded && entries.len() == ENTRIES_MAX {
             entries.pop_front();
         }
-        let is_link_lossy = self.link.is_lossy(member);
-        entries.push_back(Entry { at, source, what, view, repeats: 0, last: at, is_link_lossy });
+        entries.push_back(new);
     }
 }
 

@@ -3,19 +3,23 @@
 use core::net::SocketAddr;
 use core::ops::Range;
 
-use super::case::Case;
-use super::evidence::{Entry, Evidence, Source, What, view};
+use super::case::{Case, MEMORY};
+use super::evidence::{Entry, Evidence, Source, What};
 use super::link::Outage;
-use super::{Explanation, Line, View, phrase};
+use super::observer::Observer;
+use super::{Diagnosis, Explanation, Line, View, phrase};
 use crate::collections::Order as _;
 use crate::node::Node;
 use crate::note::StreamPing;
 use crate::pool::{NodeId, Pool};
-use crate::time::{Instant, MILLISECOND, SECOND, duration_nanos};
+use crate::time::{Instant, MILLISECOND, SECOND};
 use crate::trace::{Cause, MemberState, ProbeOutcome};
 
 /// Trouble that is closer than this to a verdict belongs to it.
 const EPISODE_MARGIN: u64 = 10 * SECOND;
+
+/// The summary in place of a cause whose evidence may be incomplete.
+const WITHHELD: &str = "No cause is given: its evidence reaches into a period that is only listed.";
 
 /// One piece of evidence.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,7 +36,7 @@ pub struct Observation {
 }
 
 struct Writer<'a> {
-    node: &'a Node,
+    observer: &'a Observer,
     pool: &'a Pool,
     clock: &'a dyn Fn(Instant) -> String,
 }
@@ -48,54 +52,67 @@ impl Evidence {
         name: &str,
         clock: &dyn Fn(Instant) -> String,
     ) -> Option<Explanation> {
-        let (subject, observer) = (pool.find(name)?, pool.name(node.id()));
+        let subject = pool.find(name)?;
+        Some(self.explain_for(&Observer::of(node, pool, self, subject), pool, subject, clock))
+    }
+
+    pub(super) fn explain_for(
+        &self,
+        observer: &Observer,
+        pool: &Pool,
+        subject: NodeId,
+        clock: &dyn Fn(Instant) -> String,
+    ) -> Explanation {
+        let (me, (addr, view)) = (observer.id, observer.member(subject));
+        let (own_name, name) = (pool.name(me), pool.name(subject));
         let of = |id| self.members.get(&id).into_iter().flatten().copied();
         let entries: Vec<Entry> = of(subject).collect();
-        let range = if subject == node.id() { 0..entries.len() } else { latest_episode(&entries) };
+        let range = if subject == me { 0..entries.len() } else { latest_episode(&entries) };
         let episode = &entries[range.clone()];
-        let start = episode.first().map_or(node.now(), |entry| entry.at);
+        let start = episode.first().map_or(observer.now, |entry| entry.at);
         let end = episode.iter().map(|entry| entry.last).max().unwrap_or(start);
         let is_during = |at: Instant| {
             at.plus_nanos(EPISODE_MARGIN) >= start && at <= end.plus_nanos(EPISODE_MARGIN)
         };
         let mut stalls =
-            of(node.id()).filter(|it| matches!(it.what, What::Stalled(_)) && is_during(it.at));
+            of(me).filter(|it| matches!(it.what, What::Stalled(_)) && is_during(it.at));
         let stall = stalls.next_back().filter(|_| !episode.is_empty());
-        let addr = node.member(subject, pool).map(|member| member.profile.socket_addr());
         let undecryptable = self
             .undecryptable
             .iter()
             .find(|it| Some(it.0) == addr && it.2.plus_nanos(EPISODE_MARGIN) >= start);
-        let writer = Writer { node, pool, clock };
+        let writer = Writer { observer, pool, clock };
         let mut lines =
-            writer.lines(subject, episode, stall.filter(|_| subject != node.id()), undecryptable);
+            writer.lines(subject, episode, stall.filter(|_| subject != me), undecryptable);
         let outage =
-            if subject == node.id() { self.link.last_outage() } else { self.link.outage_at(start) };
+            if subject == me { self.link.last_outage() } else { self.link.outage_at(start) };
         lines.extend(outage.filter(|it| it.is_shared()).map(|it| (it.from, writer.outage(it))));
         lines.order_by_key(|(at, _)| *at);
         let case = Case {
             earlier: &entries[..range.start],
             episode,
-            own: &of(node.id()).collect::<Vec<_>>(),
+            own: &of(me).collect::<Vec<_>>(),
             link: &self.link,
             is_stalled: stall.is_some(),
             is_undecryptable: undecryptable.is_some(),
-            is_silent: node.is_silent_on_stream(subject),
-            now: node.now(),
-            probe_interval: duration_nanos(node.config().probe_interval),
+            is_silent: observer.silent.contains(&subject),
+            now: observer.now,
+            probe_interval: observer.probe_interval,
         };
-        let cause = if subject == node.id() {
-            case.diagnose_self(self.link.is_lossy(subject))
+        let cause = if subject == me {
+            case.diagnose_self(observer.is_link_lossy)
         } else {
             case.diagnose()
         };
+        let is_withheld = cause != Diagnosis::None
+            && lacks_evidence(observer, start, if subject == me { observer.now } else { end });
         let (changes, line) = (changes(&entries), |at, text| Line { time: clock(at), text });
-        Some(Explanation {
-            observer: observer.to_owned(),
+        Explanation {
+            observer: own_name.to_owned(),
             subject: name.to_owned(),
-            view: view(node, subject),
-            cause,
-            summary: cause.summary(observer, name),
+            view,
+            cause: if is_withheld { Diagnosis::Unknown } else { cause },
+            summary: if is_withheld { WITHHELD.to_owned() } else { cause.summary(own_name, name) },
             explained: changes
                 .iter()
                 .rposition(|it| range.contains(it) && entries[*it].view.is_against()),
@@ -105,26 +122,32 @@ impl Evidence {
                 .collect(),
             evidence: lines
                 .into_iter()
-                .map(|(at, text)| line(at, format!("{observer} {text}")))
+                .map(|(at, text)| line(at, format!("{own_name} {text}")))
                 .collect(),
-        })
+        }
     }
 
     /// All evidence, oldest first.
-    #[must_use]
-    pub fn observations(
+    pub(super) fn observations(
         &self,
-        node: &Node,
+        observer: &Observer,
         pool: &Pool,
         clock: &dyn Fn(Instant) -> String,
     ) -> Vec<Observation> {
-        let (writer, mut all) = (Writer { node, pool, clock }, Vec::new());
+        let (writer, mut all) = (Writer { observer, pool, clock }, Vec::new());
         for (subject, entries) in &self.members {
             all.extend(writer.observations(*subject, &entries.iter().copied().collect::<Vec<_>>()));
         }
         all.order_by_key(|observation| observation.at);
         all
     }
+}
+
+/// Whether the diagnosis of an episode would have weighed evidence from a period that was not replayed.
+fn lacks_evidence(observer: &Observer, start: Instant, end: Instant) -> bool {
+    observer.unreplayed.iter().any(|(from, until)| {
+        *from <= end.plus_nanos(EPISODE_MARGIN) && until.plus_nanos(MEMORY) >= start
+    })
 }
 
 /// The indexes of the entries that change the view.
@@ -218,14 +241,8 @@ impl Writer<'_> {
         all
     }
 
-    /// The member at an address. A stream that a member has opened comes from any port.
     fn name_at(&self, addr: SocketAddr) -> String {
-        let at_ip = self.node.members(self.pool).filter(|it| it.profile.addr.ip() == addr.ip());
-        let at_ip: Vec<_> = at_ip.collect();
-        match (at_ip.iter().find(|it| it.profile.port == addr.port()), &at_ip[..]) {
-            (Some(member), _) | (None, [member]) => member.name.to_owned(),
-            (None, _) => addr.to_string(),
-        }
+        self.observer.name_at(addr, self.pool)
     }
 
     fn told(&self, source: Source, what: &str) -> String {
@@ -243,7 +260,8 @@ impl Writer<'_> {
         let (name, source) = (self.pool.name(subject), entry.source);
         let named = |id: Option<NodeId>| id.map(|id| self.pool.name(id));
         let text = match entry.what {
-            What::Held => format!("sees {name} as {} at a checkpoint", entry.view.as_str()),
+            What::Held => phrase::held(name, entry.view.as_str()),
+            What::Unreplayed => format!("has an unknown view of {name}: the replay ends here"),
             What::Edge { cause: Cause::Probe { .. }, incarnation, .. } => {
                 format!("suspects {name}, incarnation {incarnation}")
             }
@@ -272,7 +290,7 @@ impl Writer<'_> {
                 self.told(source, &format!("{name} {}", phrase::status(status)))
             }
             What::Refuted { accusation, accuser, incarnation } => {
-                let accuser = accuser.filter(|it| *it != self.node.id());
+                let accuser = accuser.filter(|it| *it != self.observer.id);
                 self.told(source, &phrase::refutation(accusation, named(accuser), incarnation))
             }
             What::Probe(outcome) => format!("probes {name}{}", probe_words(outcome)),

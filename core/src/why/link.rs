@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use serde::{Deserialize, Serialize};
+
 use crate::pool::NodeId;
 use crate::time::Instant;
 use crate::trace::ProbeOutcome;
@@ -14,7 +16,7 @@ const RECENT_MAX: usize = 8;
 const SILENT_MANY: usize = 3;
 
 /// Probes in a row to which neither their targets nor any relay replied.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Outage {
     /// When the first of them began.
     pub(super) from: Instant,
@@ -39,7 +41,7 @@ impl Outage {
 #[derive(Debug, Default)]
 pub(super) struct Link {
     /// Oldest first.
-    outages: VecDeque<Outage>,
+    pub(super) outages: VecDeque<Outage>,
     recent: VecDeque<(NodeId, ProbeOutcome)>,
 }
 

@@ -2,16 +2,23 @@
 //!
 //! An agent passes the effects of every input to its [`Evidence`], and asks that for an [`Explanation`]. The simulator knows
 //! every node and packet, and so has longer chains of causes; both use the same [`phrase`]s and [`layout`].
+//!
+//! A flight recording stores the same evidence (`conclusions.rs`), and its reader asks an [`Account`].
 
+mod account;
 mod case;
+mod conclusions;
 mod diagnosis;
 mod evidence;
 mod explain;
 mod link;
+mod observer;
 pub mod phrase;
 
 use serde::{Deserialize, Serialize};
 
+pub use account::Account;
+pub(crate) use conclusions::{Conclusions, Witness};
 pub use diagnosis::Diagnosis;
 pub use evidence::{Evidence, Source};
 pub use explain::Observation;

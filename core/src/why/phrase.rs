@@ -22,6 +22,12 @@ pub fn claim(state: Option<MemberState>, incarnation: u32, accuser: Option<&str>
     }
 }
 
+/// A view that a checkpoint of a flight recording holds.
+#[must_use]
+pub fn held(subject: &str, view: &str) -> String {
+    format!("sees {subject} as {view} at a checkpoint")
+}
+
 /// The timer of a new suspicion, as a clause that follows its claim.
 #[must_use]
 pub fn timer(confirmations_max: u32, deadline: &str) -> String {

@@ -127,7 +127,13 @@ fn a_reused_id_inherits_nothing_and_the_recording_replays() {
     }
     let replayed = Recording::read(&file).unwrap().replay().unwrap();
     assert_eq!((replayed.divergences, replayed.gaps, replayed.checkpoints), (Vec::new(), 0, 13));
-    for (node, pool) in [(&node, &pool), (&replayed.node, &replayed.pool)] {
+    // The recording keeps each member's evidence under its name, although the ids were reused.
+    for (name, view) in [("job-1", "unknown"), ("job-12", "alive")] {
+        let why = replayed.account.explain(name, &|_| String::new()).unwrap();
+        assert_eq!((why.view.as_str(), why.changes.is_empty()), (view, name == "job-12"));
+    }
+    let restored = replayed.restored.unwrap();
+    for (node, pool) in [(&node, &pool), (&restored.0, &restored.1)] {
         let members: Vec<_> = node.members(pool).map(|it| (it.name, it.id.0 < 6)).collect();
         assert_eq!((members, pool.find("job-1")), (vec![("me", true), ("job-12", true)], None));
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use uwasa_core::recording::{Recording, Replayed};
 use uwasa_core::time::Instant;
-use uwasa_core::why::{Diagnosis, Explanation};
+use uwasa_core::why::{Diagnosis, Explanation, View};
 use uwasa_sim_base::{counted, folder, micros_text};
 use uwasa_sim_engine::results::history::document::{self, Document};
 
@@ -27,6 +27,10 @@ pub struct Summary {
     pub start: String,
     pub duration: String,
     pub has_secrets: bool,
+    /// The release and commit of the agent; `None`: 0.1.7 or earlier.
+    pub build: Option<String>,
+    /// Whether the inputs were run again. Otherwise only the conclusions were read.
+    pub is_replayed: bool,
     pub inputs: u64,
     pub checkpoints: u32,
     pub gaps: u32,
@@ -35,24 +39,52 @@ pub struct Summary {
     pub divergences: Vec<String>,
     /// The members with a verdict or trouble.
     pub members: Vec<Explanation>,
+    /// The periods of a recording of format 1 that could not be replayed, and what it stores about them.
+    pub listed_periods: Vec<Period>,
+    pub listed: Vec<Listed>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Period {
+    pub from: String,
+    pub until: String,
+}
+
+/// A member of a checkpoint, a received message about a member, or a failed connection.
+#[derive(Debug, Serialize)]
+pub struct Listed {
+    pub time: String,
+    pub subject: String,
+    /// The state that the checkpoint holds or the message claims; `unknown` for a failed connection.
+    pub view: View,
+    pub text: String,
 }
 
 impl Summary {
     pub fn new(recording: &Recording<'_>, replayed: &Replayed, history: &Document) -> Self {
-        let Replayed { node, pool, evidence, start, .. } = replayed;
-        let clock = |at: Instant| micros_text(at.nanos_since(*start) / 1_000);
-        let explained =
-            history.names.iter().filter_map(|name| evidence.explain(node, pool, name, &clock));
+        let Replayed { account, listed_periods, listed, .. } = replayed;
+        let (node, start) = (account.name(account.observer()), account.start());
+        let clock = |at: Instant| micros_text(at.nanos_since(start) / 1_000);
+        let explained = history.names.iter().filter_map(|name| account.explain(name, &clock));
+        let periods = listed_periods.iter();
+        let listed = listed.iter().map(|it| Listed {
+            time: clock(it.at),
+            subject: account.name(it.subject).to_owned(),
+            view: it.view,
+            text: format!("{node} {}", it.text),
+        });
         let start_unix_ms =
             recording.origin_unix_nanos().saturating_add(start.as_nanos()) / 1_000_000;
         let divergences = replayed.divergences.iter();
         Self {
             format: FORMAT,
-            node: pool.name(node.id()).to_owned(),
+            node: node.to_owned(),
             start_unix_ms,
             start: utc(start_unix_ms),
-            duration: clock(replayed.end),
+            duration: clock(account.end()),
             has_secrets: recording.has_secrets(),
+            build: recording.build(),
+            is_replayed: replayed.restored.is_some() || !replayed.divergences.is_empty(),
             inputs: replayed.inputs,
             checkpoints: replayed.checkpoints,
             gaps: replayed.gaps,
@@ -61,6 +93,10 @@ impl Summary {
                 .map(|it| format!("input {} at {}: {}", it.number, clock(it.at), it.input))
                 .collect(),
             members: explained.filter(|it| it.cause != Diagnosis::None).collect(),
+            listed_periods: periods
+                .map(|it| Period { from: clock(it.from), until: clock(it.until) })
+                .collect(),
+            listed: listed.collect(),
         }
     }
 }
@@ -80,15 +116,17 @@ pub fn write(
     let packed = history.to_bytes()?;
     let mut page = Page::new(&format!("{} – replay report", history.scenario), see::STYLE);
     page.element("h1", &format!("Flight recording of {}", summary.node));
-    let Summary { start, duration, inputs, divergences, members, .. } = summary;
-    page.element(
-        "p",
-        &format!("{duration} from {start}, {inputs} inputs. All times count from that start."),
-    );
+    let Summary { start, duration, divergences, members, listed_periods, listed, .. } = summary;
+    page.element("p", &format!("{duration} from {start}. All times count from that start."));
     if summary.is_truncated {
         page.element("p", "The file ends inside a frame, so its last inputs are missing.");
     }
-    if divergences.is_empty() {
+    for Period { from, until } in listed_periods {
+        page.element("p", &format!("The period from {from} to {until} is only listed: the agent followed other gossip rules than this simulator."));
+    }
+    if !summary.is_replayed {
+        page.element("p", "Another build wrote this recording, so the report shows its conclusions without a replay.");
+    } else if divergences.is_empty() && listed_periods.is_empty() {
         page.raw("<p><span class=\"tag pass\">PASS</span> The replay reaches the same verdicts as the agent did.</p>\n");
     }
     for divergence in divergences {
@@ -104,7 +142,14 @@ pub fn write(
             vec![it.subject.clone(), verdict, it.view.as_str().to_owned(), it.summary.clone()]
         };
         if members.is_empty() {
-            page.element("p class=\"none\"", "No member was suspected or lost a probe.");
+            page.element(
+                "p class=\"none\"",
+                if listed_periods.is_empty() {
+                    "No member was suspected or lost a probe."
+                } else {
+                    "The replayed periods have no verdict."
+                },
+            );
         } else {
             page.table(
                 &["Member", "Last verdict", "At the end", "Cause"],
@@ -115,6 +160,20 @@ pub fn write(
     page.fold("Evidence", "for each of these members", members.len() <= 3, |page| {
         members.iter().for_each(|it| page.element("pre", &it.text()));
     });
+    if !listed.is_empty() {
+        page.fold(
+            "Listed",
+            "checkpoints, received messages and failed connections",
+            false,
+            |page| {
+                let row = |it: &Listed| vec![it.time.clone(), it.subject.clone(), it.text.clone()];
+                page.table(
+                    &["Time", "Member", "Record"],
+                    &listed.iter().map(row).collect::<Vec<_>>(),
+                );
+            },
+        );
+    }
     page.raw(see::section(&see::Recorded { document: history, packed: &packed }));
     let files = [
         ("report.html".to_owned(), page.finish().into_bytes()),

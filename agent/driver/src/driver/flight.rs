@@ -72,11 +72,11 @@ impl FlightSettings {
     }
 
     /// Creates the file. A recording that is there becomes `FILE.previous`: a restart must not erase the incident that caused it.
-    /// One that has nothing to replay is dropped instead.
+    /// One that has nothing to replay is dropped instead. `commit` is the commit that the program was built from.
     ///
     /// # Errors
     /// [`FlightError`].
-    pub fn create(&self) -> Result<FlightFile, FlightError> {
+    pub fn create(&self, commit: &'static str) -> Result<FlightFile, FlightError> {
         let path = &self.path;
         let failed = |error| FlightError::File(path.clone(), error);
         let in_use = || FlightError::InUse(path.clone());
@@ -102,7 +102,7 @@ impl FlightSettings {
         getrandom::fill(&mut seed).map_err(|error| failed(io::Error::other(error)))?;
         let disk = Disk { file, path: path.clone(), header: None, failed_at: None };
         let queue = Queue { batches: VecDeque::new(), idle: Some(disk), has_gap: false };
-        Ok(FlightFile { settings: self.clone(), seed, queue: Arc::new(Mutex::new(queue)) })
+        Ok(FlightFile { settings: self.clone(), commit, seed, queue: Arc::new(Mutex::new(queue)) })
     }
 }
 
@@ -119,6 +119,7 @@ type Batch = (Vec<Write>, Option<oneshot::Sender<()>>);
 #[derive(Debug)]
 pub struct FlightFile {
     settings: FlightSettings,
+    commit: &'static str,
     seed: [u8; 32],
     queue: Arc<Mutex<Queue>>,
 }
@@ -216,6 +217,7 @@ impl Flight {
         let mut options = RecorderOptions::default();
         (options.bytes, options.secrets) = (file.settings.bytes, file.settings.secrets);
         options.origin_unix_nanos = uwasa_core::time::duration_nanos(origin);
+        options.commit = file.commit;
         Self { recorder: Recorder::new(&options, file.seed), file }
     }
 

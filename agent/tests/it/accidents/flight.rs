@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use uwasa_core::recording::Recording;
+use uwasa_core::why::{Explanation, Line};
 
 use crate::world::{Kind::Ours, Wire, World};
 
@@ -12,7 +13,7 @@ fn replayed(path: &Path, member: &str) -> &'static str {
     let file = std::fs::read(path).expect("a recording");
     let run = Recording::read(&file).and_then(|it| it.replay()).expect("it replays");
     assert_eq!((&run.divergences[..], run.gaps), (&[][..], 0));
-    let why = run.evidence.explain(&run.node, &run.pool, member, &|_| String::new());
+    let why = run.account.explain(member, &|_| String::new());
     why.map_or("unknown", |why| why.view.as_str())
 }
 
@@ -36,6 +37,24 @@ fn a_recording_survives_a_kill_and_the_restart_after_it() {
     world.agent(Ours, "a").with(flag).start().interrupt();
     assert_eq!(replayed(&world.path("a.flight.previous"), "b"), "failed");
     assert_eq!(replayed(&path, "b"), "unknown");
+}
+
+#[test]
+fn the_conclusions_of_a_recording_are_those_of_the_agent() {
+    let world = World::new(Wire::Plain);
+    let path = world.path("a.flight");
+    let first = world.agent(Ours, "a").with(format!("-flight-recorder={}", path.display())).start();
+    let other = world.agent(Ours, "b").joining(&first).start();
+    other.does(&["leave"]);
+    first.sees("b", "left");
+    let said = first.does(&["why", "-format=json", "b"]);
+    let live: Explanation = serde_json::from_str(&said).expect("JSON");
+    let file = std::fs::read(&path).expect("a recording");
+    let run = Recording::read(&file).and_then(|it| it.conclude()).expect("it opens");
+    let read = run.account.explain("b", &|_| String::new()).expect("known");
+    assert_eq!((run.inputs, read.view, read.summary), (0, live.view, live.summary));
+    let texts = |lines: &[Line]| lines.iter().map(|it| it.text.clone()).collect::<Vec<_>>();
+    assert_eq!(texts(&read.changes), texts(&live.changes));
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn the_agent_and_its_recording_name_a_paused_client() {
     let file = std::fs::read(&path).unwrap();
     let replay = Recording::read(&file).unwrap().replay().unwrap();
     assert_eq!(replay.divergences, []);
-    let why = replay.evidence.explain(&replay.node, &replay.pool, "web", &|_| String::new());
+    let why = replay.account.explain("web", &|_| String::new());
     assert_eq!(why.unwrap().cause, Diagnosis::ProcessPaused);
 
     for (line, part) in [("why nobody", "never heard of"), ("why -format=xml web", "xml")] {

@@ -1,9 +1,9 @@
-//! A node's flight recording replays to the same effects.
+//! A node's flight recording explains its verdicts, and replays to the same effects.
 
 use super::*;
 use crate::command::{KeyOp, QueryParams};
 use crate::recording::{RING_BYTES_MIN, RecorderOptions, Recording, RecordingError, Replayed};
-use crate::why::Diagnosis;
+use crate::why::{Diagnosis, Explanation, View};
 
 const KEY: &[u8; 16] = b"a-secret-key-123";
 const PAYLOAD: &[u8] = b"a-secret-payload";
@@ -17,6 +17,7 @@ fn recorded_under(rules: StateRules, options: &RecorderOptions) -> Wire {
     let keyring = Keyring::with_primary(Key::new(KEY).expect("16 bytes"));
     let config = Config::from(Options { keyring, snapshot: true, ..Options::lan() });
     let mut wire = Wire::new(config.with_rules(rules), 6);
+    wire.out.listen();
     wire.recorder = Some(Recorder::new(options, [9; 32]));
     (1..6).for_each(|node| wire.join(node, &[0]));
     wire.run(seconds(5));
@@ -60,6 +61,18 @@ fn replay(file: &[u8]) -> Replayed {
     Recording::read(file).and_then(|recording| recording.replay()).expect("replays")
 }
 
+fn in_format_1(file: &[u8]) -> Vec<u8> {
+    Recording::read(file).expect("a recording").rewritten(1, |_| ())
+}
+
+fn explain(run: &Replayed, name: &str) -> Explanation {
+    run.account.explain(name, &|at| at.as_nanos().to_string()).expect("known")
+}
+
+fn explain_all(run: &Replayed) -> Vec<Explanation> {
+    (0..6).map(|node| explain(run, &format!("n{node}"))).collect()
+}
+
 #[test]
 fn a_replay_reaches_the_verdict_and_names_its_cause() {
     let mut wire = recorded(&RecorderOptions::default());
@@ -68,8 +81,86 @@ fn a_replay_reaches_the_verdict_and_names_its_cause() {
     wire.run(seconds(60));
     let run = replay(&wire.file());
     assert_eq!((run.divergences.len(), run.gaps, run.checkpoints), (0, 0, 1));
-    let why = run.evidence.explain(&run.node, &run.pool, "n5", &|_| String::new()).expect("known");
+    let why = explain(&run, "n5");
     assert_eq!((why.view.as_str(), why.cause), ("failed", Diagnosis::ProcessDown));
+}
+
+#[test]
+fn conclusions_explain_a_recording_whose_states_and_inputs_do_not_decode() {
+    let mut wire = recorded(&RecorderOptions { bytes: 4 * RING_BYTES_MIN, ..Default::default() });
+    (0..3).for_each(|node| wire.busy(node));
+    wire.crash(5);
+    wire.run(seconds(60));
+    let file = wire.file();
+    // This has no conclusions, so its explanations come from the inputs alone.
+    let replayed = replay(&in_format_1(&file));
+    assert!(replayed.checkpoints > 1 && replayed.listed.is_empty());
+    assert_eq!(explain(&replayed, "n5").cause, Diagnosis::ProcessDown);
+
+    // MessagePack never uses this byte.
+    let foreign = Recording::read(&file).expect("a recording").rewritten(2, |it| it.fill(0xc1));
+    let read = Recording::read(&foreign).and_then(|it| it.conclude()).expect("it opens");
+    assert_eq!((read.inputs, &read.divergences[..]), (0, &[][..]));
+    assert_eq!(explain_all(&read), explain_all(&replayed));
+    let forced = replay(&foreign);
+    assert_eq!(forced.divergences.len(), replayed.checkpoints as usize);
+    assert_eq!(explain_all(&forced), explain_all(&replayed));
+}
+
+#[test]
+fn conclusions_take_little_of_the_ring() {
+    for (rounds, percent_max) in [(0, 1), (5, 8)] {
+        let mut wire = recorded(&RecorderOptions::default());
+        (0..rounds).for_each(|round| wire.busy(round));
+        wire.run(seconds(if rounds == 0 { 600 } else { 0 }));
+        let file = wire.file();
+        let body = |file: &[u8]| Recording::read(file).expect("a recording").bodies().len();
+        let (new, old) = (body(&file), body(&in_format_1(&file)));
+        assert!(new * 100 <= old * (100 + percent_max), "{rounds}: {new} against {old} bytes");
+    }
+}
+
+#[test]
+fn format_1_is_listed_from_its_divergence_on_and_gives_no_cause_that_reaches_past_it() {
+    let mut wire = recorded(&RecorderOptions::default());
+    // The first incident is over long before the divergence, the second is still open, and the third follows it.
+    wire.crash(3);
+    wire.run(seconds(40));
+    wire.start(3, 2);
+    wire.join(3, &[0]);
+    wire.run(seconds(60));
+    wire.crash(4);
+    wire.run(seconds(40));
+    let (recorder, diverged) = (wire.recorder.take(), wire.now);
+    wire.send_event("unrecorded", 0, false);
+    wire.recorder = recorder;
+    wire.crash(5);
+    wire.run(seconds(60));
+    let file = wire.file();
+    let (whole, part) = (replay(&file), replay(&in_format_1(&file)));
+    let causes = |run| ["n3", "n4", "n5"].map(|name| explain(run, name).cause);
+    assert_eq!(causes(&whole), [Diagnosis::ProcessDown; 3]);
+    assert_eq!(causes(&part), [Diagnosis::ProcessDown, Diagnosis::Unknown, Diagnosis::None]);
+    assert_eq!(explain(&part, "n5").view, View::Unknown);
+
+    let [period] = &part.listed_periods[..] else { panic!("{:?}", part.listed_periods) };
+    assert!(part.divergences.is_empty() && period.from >= diverged);
+    assert_eq!(period.until, whole.account.end());
+    let about_n5 = part.listed.iter().filter(|it| part.account.name(it.subject) == "n5");
+    let texts: Vec<_> = about_n5.map(|it| it.text.as_str()).collect();
+    let is_death =
+        |it: &&str| it.starts_with("is told by n") && it.contains("n5 was declared dead");
+    assert!(texts.iter().any(is_death), "{texts:?}");
+    assert!(part.listed.iter().any(|it| it.text.ends_with(": refused")));
+}
+
+#[test]
+fn only_the_same_release_and_commit_are_the_same_build() {
+    let commit = "0123456789abcdef0123456789abcdef01234567";
+    let file = recorded(&RecorderOptions { commit, ..RecorderOptions::default() }).file();
+    let recording = Recording::read(&file).expect("a recording");
+    assert!(recording.is_of_build(commit));
+    assert!(!recording.is_of_build("unknown") && !recording.is_of_build(&commit.replace('a', "b")));
 }
 
 #[test]
@@ -82,8 +173,12 @@ fn a_ring_that_has_wrapped_replays_from_any_checkpoint() {
         assert!(file.len() <= RING_BYTES_MIN);
         let run = replay(&file);
         assert_eq!((&run.divergences[..], run.gaps), (&[][..], 0), "{rounds}");
-        assert!(run.start > Instant::ZERO && run.checkpoints >= 2, "{rounds}: {}", run.checkpoints);
-        assert_eq!(run.end, wire.node(0).now());
+        assert!(
+            run.account.start() > Instant::ZERO && run.checkpoints >= 2,
+            "{rounds}: {}",
+            run.checkpoints
+        );
+        assert_eq!(run.account.end(), wire.node(0).now());
     }
 }
 
@@ -100,13 +195,13 @@ fn a_batch_of_inputs_does_not_outgrow_a_small_ring() {
     };
     (0..9).for_each(|number| wire.command(1, event(number)));
     wire.run(seconds(10));
-    assert_eq!(replay(&wire.file()).end, wire.node(0).now());
+    assert_eq!(replay(&wire.file()).account.end(), wire.node(0).now());
 }
 
 #[test]
 fn keys_and_payloads_are_recorded_only_on_request() {
     for secrets in [false, true] {
-        let options = RecorderOptions { bytes: 4 * RING_BYTES_MIN, secrets, origin_unix_nanos: 0 };
+        let options = RecorderOptions { bytes: 4 * RING_BYTES_MIN, secrets, ..Default::default() };
         let mut wire = recorded(&options);
         (0..12).for_each(|round| wire.busy(round % 2));
         let file = wire.file();
@@ -129,7 +224,7 @@ fn a_divergence_names_its_input() {
     wire.run(seconds(5));
     let run = replay(&wire.file());
     let [divergence] = &run.divergences[..] else { panic!("{:?}", run.divergences) };
-    assert_eq!((divergence.number, divergence.at), (run.inputs, Instant::ZERO + seconds(5)));
+    assert_eq!((divergence.number, divergence.at), (run.inputs + 1, Instant::ZERO + seconds(5)));
     assert_eq!(divergence.input, "Timeout");
 }
 

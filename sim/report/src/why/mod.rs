@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 use uwasa_core::why;
-use uwasa_sim_engine::results::history::document::{Document, view};
+use uwasa_sim_engine::results::history::document::{Document, LISTED_FORM, view};
 
 /// One line of an answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -174,6 +174,13 @@ impl<'a> Why<'a> {
         }
         if !self.document.omitted.is_empty() {
             text.push_str(&format!("\n{}\n", shown(&self.document.omitted, "")));
+        }
+        let Document { rows, forms, .. } = self.document;
+        for (row, (form, about)) in (0..).zip(rows.form.iter().zip(&rows.subject)) {
+            if *about == subject + 1 && forms[usize::from(*form)] == LISTED_FORM {
+                let (time, sentence) = (seconds(self.at[row as usize]), self.sentence(row));
+                text.push_str(&format!("  {time:>10}  {}\n", shown(&sentence, "")));
+            }
         }
         text
     }

@@ -18,6 +18,8 @@ use crate::results::metrics::servers::ServerHistory;
 pub const FILE: &str = "history.json.gz";
 /// Version of the format; readers refuse any other.
 pub const VERSION: u32 = 1;
+/// The pattern of the rows that an old flight recording only lists. They change no view, and have no cause.
+pub const LISTED_FORM: &str = "{node} {text} (listed)";
 const FORMAT: &str = "uwasa-history";
 /// Most bytes of JSON that are read.
 const BYTES_MAX: u64 = 1 << 30;

@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use uwasa_core::config::Config;
 use uwasa_core::internal::Sweeps;
 use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, StreamAction, StreamInput};
-use uwasa_core::node::Node;
+use uwasa_core::node::{MemberView, Node};
 use uwasa_core::pool::Pool;
 use uwasa_core::recording::{Recorder, RecorderOptions, Replayed};
 use uwasa_core::time::Instant;
-use uwasa_core::why::Evidence;
+use uwasa_core::why::{Evidence, View};
 use uwasa_sim_scenario::recordings;
 
 use crate::observer::{Call, Io};
@@ -83,7 +83,9 @@ const fn is_write(output: &Output<'_>) -> bool {
 
 impl Twin {
     pub(super) fn of(node: &Node, pool: &Pool, config: Config) -> Result<Self, String> {
-        let Replayed { node, pool, .. } = replay(record(node, pool, true))?;
+        let Replayed { restored, divergences, .. } = replay(record(node, pool, true))?;
+        let (node, pool) =
+            restored.ok_or_else(|| format!("cannot be restored: {divergences:?}"))?;
         let (recorder, out, sent) =
             (record(&node, &pool, false), Outbox::new(), Default::default());
         let mut twin = Self {
@@ -98,6 +100,7 @@ impl Twin {
             sent,
             has_written: [false; 2],
         };
+        twin.out.listen();
         twin.sweep();
         Ok(twin)
     }
@@ -165,6 +168,7 @@ impl Twin {
             self.sent[0].extend(datagram(&output));
             self.has_written[0] |= is_write(&output);
         }
+        while out.take_note().is_some() {}
         (self.inputs, self.is_fed) = (self.inputs + 1, true);
         if self.inputs.is_multiple_of(SWEEP_EVERY) && self.node.deadline().is_some() {
             self.sweep();
@@ -175,7 +179,7 @@ impl Twin {
     fn compare(&mut self, original: &Node, pool: &Pool) -> Result<bool, String> {
         let rows = |node: &Node, pool: &Pool| {
             let members = node.members(pool);
-            let row = |it: uwasa_core::node::MemberView<'_>| (it.id, it.status, it.profile.port);
+            let row = |it: MemberView<'_>| (it.id, it.status, it.profile.port);
             Vec::from_iter(members.map(row))
         };
         // Random choices follow the order of the ids, and a member that returns may get the id of another.
@@ -201,13 +205,16 @@ impl Twin {
 
     /// Replays its recording.
     pub(super) fn finish(self) -> Result<(), String> {
-        let Replayed { node, pool, evidence, divergences, .. } = replay(self.recorder)?;
+        let Replayed { account, divergences, .. } = replay(self.recorder)?;
         if let Some(first) = divergences.first() {
             return Err(format!("has a recording whose replay differs at {}", first.input));
         }
-        let is_explained =
-            |name| evidence.explain(&node, &pool, name, &|_| String::new()).is_some();
-        let unexplained = node.members(&pool).find(|it| !is_explained(it.name));
-        unexplained.map_or(Ok(()), |it| Err(format!("has a recording that lacks {}", it.name)))
+        let is_explained = |it: &MemberView<'_>| {
+            let why = account.explain(it.name, &|_| String::new());
+            why.is_some_and(|why| why.view == View::of(Some(it.status), it.state))
+        };
+        let unexplained = self.node.members(&self.pool).find(|it| !is_explained(it));
+        unexplained
+            .map_or(Ok(()), |it| Err(format!("has a recording that lacks its view of {}", it.name)))
     }
 }
