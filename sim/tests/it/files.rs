@@ -121,10 +121,10 @@ fn a_snapshot_and_a_sweep_with_a_retired_key_say_so_once() {
     let scenario = "title = 't'\nnodes = 2\nduration = '1s'\nseeds = 1\nconfig.release = '0.1.5'";
     fs::write(dir.join("old.toml"), scenario).expect("a scenario");
     for args in [
-        ["run", "old.toml", "--snapshot", "old.snap", "--bless"],
-        ["sweep", "old.toml", "--grid", "nodes=2,3", "--out", "sweep"],
+        &["run", "old.toml", "--snapshot", "old.snap", "--bless"][..],
+        &["sweep", "old.toml", "--grid", "nodes=2,3", "--out", "sweep"],
     ] {
-        let errors = text(&sim(&dir, &args).stderr);
+        let errors = text(&sim(&dir, args).stderr);
         assert_eq!(errors.matches("retired: `release` of `config`").count(), 1, "{errors}");
     }
 }
