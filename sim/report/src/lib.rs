@@ -44,6 +44,7 @@ mod see;
 mod servers;
 #[cfg(test)]
 mod servers_tests;
+pub mod silence;
 pub mod snapshot;
 mod split;
 mod split_checks;

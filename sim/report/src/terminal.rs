@@ -17,6 +17,7 @@ use uwasa_sim_engine::results::{PoolSummary, Summary, mass_failures};
 use uwasa_sim_scenario::format_duration;
 
 use super::real;
+use super::silence::Silence;
 pub use crate::expectations::brief;
 pub use rows::{Row, Style, Text, Tone};
 pub use verdict::Verdict;
@@ -69,6 +70,7 @@ fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String], width: usize) -> Vec<R
     rows.extend(clients::by_zone(pool));
     rows.extend(clients::cluster(pool));
     rows.extend(figures::of_datacenter(pool));
+    rows.extend(silence(pool));
     rows.extend(notes(pool));
     rows.push(Row::blank());
     rows
@@ -147,9 +149,16 @@ fn key_figures(pool: &PoolSummary<'_>) -> Vec<Row> {
     rows.extend(rows.first().map(|_| Row::detail("")));
     rows.extend(clients::cluster(pool));
     rows.extend(figures::of_pool(pool));
+    rows.extend(silence(pool));
     rows.extend(pool.real.is_none().then(|| speed(&pool.outcome)));
     rows.extend(notes(pool));
     rows
+}
+
+/// A real run has no such row, because its programs may follow other rules than the formulas.
+fn silence(pool: &PoolSummary<'_>) -> Option<Row> {
+    let silence = Silence::of(pool.scenario).filter(|_| pool.real.is_none())?;
+    Some(Row::main(labelled("silence", silence.to_string())))
 }
 
 fn speed(Outcome { timing, .. }: &Outcome) -> Row {

@@ -47,6 +47,7 @@ mod serf;
 mod server_history;
 mod server_mutants;
 mod servers;
+mod silence;
 mod split_reports;
 mod splits;
 mod storms;

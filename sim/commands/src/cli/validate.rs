@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use uwasa_sim_base::counted;
+use uwasa_sim_report::silence::Silence;
+use uwasa_sim_report::terminal::labelled;
 use uwasa_sim_scenario::config_files::Configured;
 use uwasa_sim_scenario::format_duration;
 
@@ -38,6 +40,9 @@ pub(super) fn validate(args: &ValidateArgs, program: &Program, console: &mut Con
                     scenario.config_hash
                 ));
                 config_flags::lines(account.as_ref()).for_each(|line| console.line(line));
+                for line in Silence::lines(&spec) {
+                    console.line(labelled("silence", line));
+                }
             }
             Err(errors) => {
                 console.errors(&errors.to_string());
