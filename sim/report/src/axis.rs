@@ -4,12 +4,18 @@ use uwasa_sim_base::{count, thousands};
 
 /// Decades up to which a logarithmic axis has room for 2 and 5 between powers of ten.
 const DECADES_WITH_STEPS: f64 = 4.0;
+/// Given values whose largest is at least this many times their smallest get a logarithmic axis.
+const LOGARITHMIC_SPAN: f64 = 10.0;
+/// The share of an axis that lies before the first given value, and after the last.
+const MARGIN: f64 = 0.05;
 
-/// A linear axis from zero, or a logarithmic one from `start`.
+/// A linear axis from `origin`, or a logarithmic one from `start`.
 #[derive(Clone, Debug, Default)]
 pub struct Axis {
     /// Quantity and unit.
     pub(super) label: String,
+    /// Where a linear axis starts.
+    origin: f64,
     /// Where a logarithmic axis starts; 0: linear.
     start: f64,
     /// Whether something below the start of a logarithmic axis is drawn at its start.
@@ -20,8 +26,8 @@ pub struct Axis {
     suffix: &'static str,
     /// Largest number written; ticks beyond are left out (0: no limit).
     last_tick: f64,
-    /// In place of numbers.
-    names: Vec<String>,
+    /// In place of round numbers: ascending values, each with its text.
+    names: Vec<(f64, String)>,
 }
 
 impl Axis {
@@ -48,7 +54,23 @@ impl Axis {
 
     /// An axis of named values, which lie at 0.5, 1.5 and so on.
     pub fn named(label: &str, names: &[String]) -> Self {
-        Self { names: names.into(), ..Self::to(label, count(names.len())) }
+        let placed = names.iter().enumerate().map(|(at, it)| (count(at) + 0.5, it.clone()));
+        Self { names: placed.collect(), ..Self::to(label, count(names.len())) }
+    }
+
+    /// An axis that has its ticks at these values. They ascend, and are at least two.
+    pub fn through(label: &str, names: Vec<(f64, String)>) -> Self {
+        let (least, most) = (names[0].0, names[names.len() - 1].0);
+        if least > 0.0 && most / least >= LOGARITHMIC_SPAN {
+            let margin = libm::pow(most / least, MARGIN);
+            let label = format!("{label} (log scale)");
+            return Self {
+                names,
+                ..Self::logarithmic(&label, least / margin, most * margin, false)
+            };
+        }
+        let margin = MARGIN * (most - least);
+        Self { names, origin: least - margin, ..Self::to(label, most + margin) }
     }
 
     /// A logarithmic axis; both ends must be positive. `below`: what is less than `start`, zero too, is drawn there.
@@ -61,7 +83,7 @@ impl Axis {
         let share = if self.start > 0.0 {
             libm::log10(value.max(self.start) / self.start) / self.decades()
         } else {
-            value / self.end
+            (value - self.origin) / (self.end - self.origin)
         };
         share.clamp(0.0, 1.0)
     }
@@ -79,11 +101,12 @@ impl Axis {
 
     /// The numbers that are written.
     pub(super) fn ticks(&self, about: u32) -> Vec<f64> {
-        if let all @ 1.. = self.names.len() {
-            return (0..all)
-                .step_by(all.div_ceil(about as usize))
-                .map(|it| count(it) + 0.5)
-                .collect();
+        if !self.names.is_empty() {
+            // A value that is too near to the one before it has no room for its text.
+            let mut ticks = Vec::from_iter(self.names.iter().map(|it| it.0));
+            let room = (1.0 - 1e-9) / f64::from(about);
+            ticks.dedup_by(|next, kept| self.place(*next) - self.place(*kept) < room);
+            return ticks;
         }
         if self.start > 0.0 {
             return self.powers();
@@ -110,7 +133,7 @@ impl Axis {
 
     /// One of `ticks` as text.
     pub(super) fn number(&self, value: f64, ticks: &[f64]) -> String {
-        if let Some((_, name)) = self.names.iter().enumerate().find(|it| value < count(it.0 + 1)) {
+        if let Some((_, name)) = self.names.iter().find(|it| value <= it.0) {
             return name.clone();
         }
         let step = if self.start > 0.0 { value } else { ticks.get(1).copied().unwrap_or(1.0) };
@@ -163,6 +186,16 @@ mod tests {
         assert_eq!(ticks(0.0), "0");
         assert_eq!(thousands(-1_234_567.891, 1), "-1,234,567.9");
         assert_eq!(Axis::percent("").ticks(6), [0.0, 20.0, 40.0, 60.0, 80.0, 100.0]);
+    }
+
+    #[test]
+    fn given_values_lie_at_their_sizes_and_crowded_ones_lose_their_text() {
+        let through = |values: &[f64]| {
+            Axis::through("", values.iter().map(|it| (*it, it.to_string())).collect())
+        };
+        assert_eq!(through(&[0.0, 0.01, 0.25, 0.5]).ticks(11), [0.0, 0.25, 0.5]);
+        assert!((through(&[10.0, 100.0, 1_000.0]).place(100.0) - 0.5).abs() < 1e-9);
+        assert!((through(&[100.0, 101.0, 102.0]).place(101.0) - 0.5).abs() < 1e-9);
     }
 
     #[test]

@@ -237,7 +237,7 @@ pub(super) fn fan_curves(
 ) -> (Vec<Curve>, Vec<Band>) {
     let several = samples > 1;
     let label =
-        if several { format!("median of {}", counted(samples, "run")) } else { "measured".into() };
+        if several { format!("median of {}", counted(samples, "run")) } else { "one run".into() };
     let curve = Curve {
         label,
         points: fans.iter().map(|&(x, fan)| (x, fan.mid)).collect(),

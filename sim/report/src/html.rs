@@ -144,6 +144,8 @@ fn pictures(page: &mut Page, figures: &[(Figure, Option<String>)], first: &[firs
             page.raw("</figure>\n");
         }
     });
+    let written = figures.iter().filter(|(_, drawing)| drawing.is_some());
+    page.picture_files(&Vec::from_iter(written.map(|(it, _)| (&*it.title, &*it.stem))));
 }
 
 fn notes(page: &mut Page, outcome: &Outcome) {

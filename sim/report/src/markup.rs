@@ -64,6 +64,29 @@ impl Page {
         self.raw("</details>\n");
     }
 
+    /// Links the SVG and the PNG file of each picture beside the page, unless there is none. Each comes with its title and the
+    /// name of its files without the ending.
+    pub fn picture_files(&mut self, pictures: &[(&str, &str)]) {
+        if pictures.is_empty() {
+            return;
+        }
+        self.fold(
+            "Pictures as files",
+            "SVG and PNG, in the directory of this page",
+            false,
+            |page| {
+                page.raw("<ul>\n");
+                for (title, stem) in pictures {
+                    let (title, stem) = (escape(title), escape(stem));
+                    let [svg, png] = ["svg", "png"]
+                        .map(|it| format!("<a href=\"./{stem}.{it}\">{stem}.{it}</a>"));
+                    page.raw(format_args!("<li>{title}: {svg}, {png}</li>\n"));
+                }
+                page.raw("</ul>\n");
+            },
+        );
+    }
+
     /// A table; columns whose heading starts with `#` hold numbers.
     pub fn table(&mut self, head: &[&str], rows: &[Vec<String>]) {
         let number = |index: usize| head.get(index).is_some_and(|name| name.starts_with('#'));

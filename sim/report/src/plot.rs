@@ -16,7 +16,7 @@ pub struct Line {
     pub points: Vec<(f64, f64)>,
     /// Number of the colour.
     pub color: usize,
-    /// Solid: measured. Dashed: published. Dotted: a model.
+    /// Solid: from runs. Dashed: published. Dotted: a model.
     pub stroke: Stroke,
 }
 

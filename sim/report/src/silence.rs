@@ -38,7 +38,8 @@ impl Silence {
         // At worst a probe begins together with the silence, and fails one interval later. The last ping before the verdict is
         // sent two probe timeouts before the suspicion expires, and the host must be back by then.
         let suspicion = suspicion_timeout(config.suspicion_mult, facts.nodes, interval);
-        let tolerated = interval.saturating_add(suspicion.saturating_sub(timeout.saturating_mul(2)));
+        let tolerated =
+            interval.saturating_add(suspicion.saturating_sub(timeout.saturating_mul(2)));
         let nodes = count(facts.nodes);
         let gossip = facts.push(nodes).with_probes(facts.probe);
         Some(Self {

@@ -36,8 +36,10 @@ fn a_host_survives_the_stated_silence_but_not_a_much_longer_one() {
         let tolerated = seconds(predicted(cluster).tolerated);
         for (fault, longer) in [("pause", 3.0), ("partition", 2.0)] {
             let is_evicted = |length: f64| {
-                let spec =
-                    spec(cluster, &format!("{{ at = '1s', for = '{length:.3}s', {fault} = 'host2' }}"));
+                let spec = spec(
+                    cluster,
+                    &format!("{{ at = '1s', for = '{length:.3}s', {fault} = 'host2' }}"),
+                );
                 summary(&spec).root().values.iter().any(|it| it.count(FLAPS) > 0)
             };
             // The line rounds down, too.

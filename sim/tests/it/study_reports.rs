@@ -71,6 +71,37 @@ fn a_sweep_says_where_the_expectations_stop_holding_and_draws_the_missed_one_fir
 }
 
 #[test]
+fn two_axes_give_lines_and_the_page_links_every_picture() {
+    let dir = with("lines", CRASH);
+    let grid = "--grid nodes=50,5 --grid network.loss=0.01,0.1 --seeds 1 --set duration=15s";
+    said(&dir, &format!("sweep s.toml {grid} --map flaps --out out"));
+    let parts =
+        ["reaches all nodes", "nodes (log scale)", "network.loss = 0.01", "network.loss = 0.1"];
+    has_in_order(&read(&dir, "out/lines-event._e_.t100.svg"), &parts);
+    said(&dir, "run s.toml --seeds 1 --out run");
+    for out in ["out", "run/s"] {
+        let page = read(&dir, &format!("{out}/report.html"));
+        let files = fs::read_dir(dir.join(out)).expect("a report").flatten();
+        let names = files.map(|it| it.file_name().to_string_lossy().into_owned());
+        let pictures =
+            Vec::from_iter(names.filter(|it| it.contains(".svg") || it.contains(".png")));
+        assert_eq!(page.matches("<a href=\"./").count(), pictures.len(), "{pictures:?}");
+        for name in pictures {
+            assert!(page.contains(&format!("href=\"./{name}\"")), "{name}");
+        }
+    }
+    let page = read(&dir, "out/report.html");
+    has_in_order(
+        &page,
+        &["Maps", "flaps", "<svg", "Times", "network.loss = 0.1", "lines-flaps.svg"],
+    );
+    assert!(
+        !read(&dir, "run/s/convergence.svg").contains("measured"),
+        "a simulation measures nothing"
+    );
+}
+
+#[test]
 fn misses_that_an_expectation_allows_do_not_end_its_range() {
     let dir = with("share", CRASH);
     // With a limit near the median, some of the seeds miss it.

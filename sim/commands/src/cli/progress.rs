@@ -26,7 +26,7 @@ pub(super) struct Work {
     pub(super) noun: &'static str,
     /// How many.
     pub(super) runs: usize,
-    /// Virtual time of all of them; 0: not known before the end.
+    /// Virtual time of all of them, weighted if their sizes differ.
     pub(super) total: Nanos,
 }
 
@@ -84,7 +84,7 @@ impl View<'_> {
 
     fn draw(&self, bar: &ProgressBar) {
         bar.set_message(self.words());
-        bar.set_position(self.progress.virtual_nanos());
+        bar.set_position(self.progress.weighted_nanos());
     }
 
     fn line(&self) {
@@ -96,13 +96,10 @@ impl View<'_> {
         let done = self.progress.seeds_done();
         let elapsed = self.started.elapsed().as_secs_f64().max(0.001);
         let speed = real_time(seconds(self.progress.virtual_nanos()) / elapsed);
-        let percent = (u128::from(self.progress.virtual_nanos()) * 100)
+        let percent = (u128::from(self.progress.weighted_nanos()) * 100)
             .checked_div(self.todo.total.into())
             .map_or_else(String::new, |percent| format!(", {percent} %"));
-        let share = match self.todo.total {
-            0 => done as f64 / self.todo.runs as f64,
-            total => seconds(self.progress.virtual_nanos()) / seconds(total),
-        };
+        let share = seconds(self.progress.weighted_nanos()) / seconds(self.todo.total);
         let mut left = time_left(share, self.started.elapsed());
         if self.todo.noun == BUDGETED {
             left = left.replace("about", "up to");
@@ -139,7 +136,7 @@ mod tests {
             let progress = Progress::default();
             let spec = uwasa_sim_scenario::Spec::of("title = 't'\nnodes = 2\nduration = '1s'");
             progress.run(&spec, None, 1, None).unwrap();
-            let todo = Work { name: "t".into(), noun, runs: 800, total: 0 };
+            let todo = Work { name: "t".into(), noun, runs: 800, total: 800_000_000_000 };
             let started = Instant::now().checked_sub(ESTIMATE_AFTER).unwrap();
             View { todo, started, progress: &progress }.words()
         };

@@ -35,6 +35,9 @@ A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1.
   table.md       the main figures
   held.svg       the share of seeds that met the expectations: lines for one axis, a heat map for more; also as PNG
   times.svg      for one axis, the main times; also as PNG
+  lines-FIGURE.svg
+                 for two axes of which one is numeric, a main time or a --map figure against that axis, with a line
+                 for each value of the other; also as PNG
   map-FIGURE.svg for each --map, the worst seed at every point; also as PNG. The maps are printed instead of the table
 
 Exit codes:
@@ -131,7 +134,7 @@ fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), Sweep
     if let Some(limited) = jobs.limited.filter(|_| !args.quiet) {
         console.error(format!("{}: {limited}", plan.manifest.scenario));
     }
-    let total = pending.iter().fold(0_u64, |sum, unit| sum.saturating_add(plan.duration(*unit)));
+    let total = pending.iter().fold(0_u64, |sum, unit| sum.saturating_add(plan.cost(*unit)));
     let view = progress::Work {
         name: plan.manifest.scenario.clone(),
         noun: "units",

@@ -17,6 +17,7 @@ use super::{Options, Run, run};
 pub struct Progress {
     seeds_done: AtomicUsize,
     virtual_nanos: AtomicU64,
+    weighted_nanos: AtomicU64,
     stop: Arc<AtomicBool>,
 }
 
@@ -36,6 +37,7 @@ impl Progress {
     /// Counts time and seeds that did not run here.
     pub fn add(&self, time: Nanos, seeds: usize) {
         self.virtual_nanos.fetch_add(time, Ordering::Relaxed);
+        self.weighted_nanos.fetch_add(time, Ordering::Relaxed);
         self.seeds_done.fetch_add(seeds, Ordering::Relaxed);
     }
 
@@ -49,6 +51,37 @@ impl Progress {
     #[must_use]
     pub fn virtual_nanos(&self) -> Nanos {
         self.virtual_nanos.load(Ordering::Relaxed)
+    }
+
+    /// The same, with the time of each run multiplied by its [`Weight`].
+    #[must_use]
+    pub fn weighted_nanos(&self) -> Nanos {
+        self.weighted_nanos.load(Ordering::Relaxed)
+    }
+}
+
+/// What a virtual second of a run costs, as a share of what it costs in the largest run of a batch.
+#[derive(Clone, Copy, Debug)]
+pub struct Weight {
+    own: u64,
+    largest: u64,
+}
+
+impl Weight {
+    /// The weight in a batch of equal runs.
+    const FULL: Self = Self { own: 1, largest: 1 };
+
+    /// From the sizes of the run and of the largest one, in any unit.
+    #[must_use]
+    pub fn new(own: u64, largest: u64) -> Self {
+        Self { own, largest: largest.max(own).max(1) }
+    }
+
+    /// The weighted time.
+    #[must_use]
+    pub fn times(self, time: Nanos) -> Nanos {
+        let weighted = u128::from(time) * u128::from(self.own) / u128::from(self.largest);
+        Nanos::try_from(weighted).unwrap_or(time)
     }
 }
 
@@ -97,6 +130,18 @@ impl Progress {
         seed: u64,
         history: Option<usize>,
     ) -> Result<Option<Run>, RunError> {
+        self.run_weighted(spec, plugin, seed, history, Weight::FULL)
+    }
+
+    /// The same in a batch of runs of different sizes.
+    pub fn run_weighted(
+        &self,
+        spec: &Spec,
+        plugin: Option<&dyn Plugin>,
+        seed: u64,
+        history: Option<usize>,
+        weight: Weight,
+    ) -> Result<Option<Run>, RunError> {
         if self.stopped() {
             return Ok(None);
         }
@@ -106,8 +151,9 @@ impl Progress {
                 // Unlike a panic, this prints nothing.
                 resume_unwind(Box::new(GivenUp));
             }
-            self.virtual_nanos
-                .fetch_add(now.saturating_sub(reached.replace(now)), Ordering::Relaxed);
+            let step = now.saturating_sub(reached.replace(now));
+            self.virtual_nanos.fetch_add(step, Ordering::Relaxed);
+            self.weighted_nanos.fetch_add(weight.times(step), Ordering::Relaxed);
         };
         let options = Options { plugin, history, progress: Some(&advance), ..Options::default() };
         match catch_unwind(AssertUnwindSafe(|| run(spec, seed, &options))) {

@@ -3,8 +3,10 @@
 use uwasa_sim_base::count;
 
 use super::{BLUE, Chart, EDGE, Fill, INK, PURPLE, SOFT, TEXT, VERMILLION};
-use crate::canvas::{Align, Brush, DrawError};
+use crate::canvas::{Align, Brush, Color, DrawError};
 
+/// The colour of the text in a cell. Unlike [`INK`], a page does not change it for a dark screen.
+const CELL_INK: Color = Color(0x11, 0x11, 0x11);
 /// Smaller text is left out.
 const TEXT_MIN: f64 = 9.0;
 /// Labels shrink to this size before they lose their end.
@@ -36,13 +38,21 @@ pub enum Shade {
 }
 
 impl Shade {
-    fn fill(self) -> Fill {
-        match self {
+    /// The colour is mixed with white and opaque. Over a dark page, a translucent one would make the best cell the darkest.
+    fn color(self) -> Color {
+        let Fill(Color(red, green, blue), strength) = match self {
             Self::Perfect => Fill(BLUE, 0.4),
             Self::Graded(grade) => Fill(VERMILLION, 0.15 + 0.55 * grade),
             Self::Never => Fill(PURPLE, 0.8),
             Self::Absent => Fill(SOFT, 0.08),
-        }
+        };
+        #[expect(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "from 0 to 255"
+        )]
+        let mixed = |part: u8| (255.0 - strength * f64::from(255 - part)) as u8;
+        Color(mixed(red), mixed(green), mixed(blue))
     }
 }
 
@@ -95,8 +105,8 @@ impl Chart {
         let gap = (width.min(height) / 10.0).min(2.0);
         for (index, (shade, texts)) in cells.iter().enumerate() {
             let x = left + count(index % columns.len()) * width;
-            let (y, Fill(color, opacity)) = (rows.top_of(index / columns.len()), shade.fill());
-            brush.rectangle((x, y), (x + width - gap, y + height - gap), color, opacity)?;
+            let y = rows.top_of(index / columns.len());
+            brush.rectangle((x, y), (x + width - gap, y + height - gap), shade.color(), 1.0)?;
             // A low cell keeps its first line, and a single line stands in the middle.
             let has_two = !texts[1].is_empty() && height / 2.6 >= TEXT_MIN;
             let (lines, baselines): (f64, &[f64]) =
@@ -106,7 +116,7 @@ impl Chart {
                     most.min(height / lines).min(TEXT * (width - 8.0) / face.width(text, TEXT));
                 if size >= TEXT_MIN {
                     let at = (x + width / 2.0, y + height / 2.0 + baseline * size);
-                    brush.text(text, at, Align::Middle, size, INK)?;
+                    brush.text(text, at, Align::Middle, size, CELL_INK)?;
                 }
             }
         }

@@ -334,4 +334,10 @@ fn the_first_screen_of_a_study_has_its_answer_and_a_chart() {
         browser.resize((390, 844), true);
         assert_eq!(browser.eval("document.documentElement.scrollWidth"), json!(390), "{command}");
     }
+    // Over a dark page, the palest of translucent cells would be the darkest.
+    browser.open(&dir.join("sweep/report.html"));
+    let map = "[...document.querySelectorAll('figure')].find(it => it.innerText.includes('Blue:'))";
+    let cells = format!("[...{map}.querySelectorAll('rect')]");
+    let opacities = format!("{cells}.map(it => getComputedStyle(it).opacity).join('')");
+    assert_eq!(browser.eval(&opacities), json!("1".repeat(7)), "the paper and six cells");
 }

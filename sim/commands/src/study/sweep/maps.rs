@@ -94,7 +94,7 @@ impl Cell {
 
 /// One figure at every point.
 pub(super) struct Map {
-    name: String,
+    pub(super) name: String,
     /// Its unit, and whether more of it is better; `None` until a point has had it.
     kind: Option<(Unit, bool)>,
     /// `None`: that point does not have it.
@@ -154,12 +154,6 @@ impl Map {
                 self.name
             )
         })
-    }
-
-    /// The name of its files, without the ending.
-    pub(super) fn stem(&self) -> String {
-        let is_safe = |it: char| it.is_alphanumeric() || "._-".contains(it);
-        format!("map-{}", self.name.replace(|it| !is_safe(it), "_"))
     }
 
     pub(super) fn title(&self) -> String {

@@ -1,5 +1,6 @@
 //! `sim sweep`: a scenario at every point of a grid, over seeds; parallel, resumable, divisible among machines.
 
+mod across;
 mod boundary;
 mod charts;
 mod clients;
@@ -44,8 +45,8 @@ pub use merge::merge;
 pub(crate) use merge::merge_and_draw;
 pub(crate) use overview::{Overview, cell};
 pub use plan::{Manifest, Order, Plan, PlanSource};
+pub(crate) use row::RunRow;
 pub use row::{Event, Gone, Invariant, Sizes, Verdict};
-pub(crate) use row::{PoolRow, RunRow};
 pub use run::{Done, Sweep};
 pub(crate) use series::Collector;
 pub use series::{Name, Scope, Series, Subject};

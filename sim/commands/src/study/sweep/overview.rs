@@ -3,18 +3,23 @@
 use std::cmp::Reverse;
 
 use uwasa_core::collections::Order as _;
+use uwasa_sim_engine::results::metric_table::{RECOVERY, SPLIT_DETECTED};
 
 use super::boundary::{edge, place};
 use super::figures::{Figure, varying};
 use super::findings::{Finding, Verdicts, result};
 use super::goals::{Goal, Goals, Kind};
 use super::grid::Grid;
-use super::series::{Name, Series};
+use super::series::{FAILOVER, Name, Series};
 
 /// A larger grid has no readable picture. It keeps only its verdicts, so that memory does not limit a sweep.
 pub(super) const POINTS_MAX: usize = 1_000;
 /// The most figures that are shown beside those of the expectations.
 const VARYING_MAX: usize = 4;
+/// The keys of the times that the pictures show.
+pub(super) const MAIN_TIMES: [&str; 4] = [FAILOVER, "t100", RECOVERY.key, SPLIT_DETECTED.key];
+/// The most of those that get a chart each. Every name of an event has its own time.
+const MAIN_TIMES_MAX: usize = 6;
 
 /// The results at one point of the grid.
 pub(crate) struct PointResult {
@@ -100,6 +105,27 @@ impl Overview {
     pub(crate) fn varying(&self) -> Vec<Name> {
         let sets = Vec::from_iter(self.points.iter().map(|it| (&it.goals, &it.figures[..])));
         varying(&sets, VARYING_MAX)
+    }
+
+    /// The figures for which `is_wanted` holds, each once.
+    pub(super) fn names(&self, is_wanted: &dyn Fn(&Name) -> bool) -> Vec<Name> {
+        let mut names = Vec::new();
+        for Figure { name, .. } in self.points.iter().flat_map(|it| &it.figures) {
+            names.extend((is_wanted(name) && !names.contains(name)).then(|| name.clone()));
+        }
+        names
+    }
+
+    /// The times for which people ask first, such as that until an event has reached all nodes.
+    pub(super) fn main_times(&self) -> Vec<Name> {
+        let mut names = self.names(&|it| MAIN_TIMES.contains(&it.key.as_str()));
+        names.truncate(MAIN_TIMES_MAX);
+        names
+    }
+
+    /// A figure at each point; `None`: that point does not have it.
+    pub(super) fn figure(&self, name: &Name) -> Vec<Option<&Figure>> {
+        self.points.iter().map(|it| Figure::find(&it.figures, name)).collect()
     }
 
     /// A row of headings, and a row for each point: its values, its verdict, the seeds that met each of `goals` with the worst

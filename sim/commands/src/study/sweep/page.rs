@@ -4,7 +4,8 @@ use uwasa_sim_base::{count, counted};
 use uwasa_sim_report::plot::Shade;
 use uwasa_sim_report::{Page, ReportError};
 
-use super::figures::Figure;
+use super::across::Lines;
+use super::charts::Picture;
 use super::findings::Finding;
 use super::goals::{Goal, Kind};
 use super::maps::Map;
@@ -14,6 +15,8 @@ use super::series::Name;
 
 /// The name of the page in the directory of a study.
 pub(crate) const PAGE: &str = "report.html";
+/// The caption of the heat map of a figure.
+const SHADES: &str = "Each cell shows its worst seed. Darker: worse; purple: never, or no end.";
 /// What the words in the column `result` mean.
 const RESULTS: &str = "PASS: everything holds. MISS: an expectation is missed. DOWN: in some seed, no request of some kind \
     succeeded. FAIL: an invariant is violated. The other figures are medians over the seeds; table.csv has all of them.";
@@ -29,26 +32,46 @@ pub(crate) fn begin(title: &str, findings: &[Finding]) -> Page {
     page
 }
 
-pub(super) fn page(sweep: &Overview) -> Result<String, ReportError> {
+/// `maps` are those that were asked for, and `pictures` are written beside the page.
+pub(super) fn page(
+    sweep: &Overview,
+    maps: &[Map],
+    pictures: &[Picture],
+) -> Result<String, ReportError> {
     let (points, seeds) = (counted(sweep.axes.len(), "point"), counted(sweep.seeds, "seed"));
     let title = format!("Sweep of {}: {points} with {seeds} each", sweep.scenario);
     let mut page = begin(&title, &sweep.findings());
     sweep.remark().iter().for_each(|it| page.element("p class=\"remark\"", it));
     sweep.warning.iter().for_each(|it| page.element("p class=\"warning miss\"", it));
+    let files = Vec::from_iter(pictures.iter().map(|(it, _)| (&*it.title, &*it.stem)));
     if sweep.points.is_empty() {
         let most = counted(POINTS_MAX, "point");
         page.element(
             "p",
             &format!("A grid of more than {most} has no charts here: see table.csv."),
         );
+        page.picture_files(&files);
         return Ok(page.finish());
     }
+    let maps = maps.iter().filter(|it| it.problem().is_none());
+    let charts = maps.map(|it| Chart::map(&it.title(), SHADES, &sweep.axes, it.heat()));
+    section(&mut page, "Maps", &Vec::from_iter(charts))?;
     let (goals, varying) = (sweep.expectations(), sweep.varying());
     let titles =
         Vec::from_iter((1..).zip(&goals).map(|(n, it)| format!("[{n}] {}", sweep.words(it))));
     let charts = goals.iter().zip(&titles).filter_map(|(it, title)| of_goal(sweep, it.kind, title));
-    section(&mut page, "Expectations", &Vec::from_iter(charts))?;
-    let charts = varying.iter().filter_map(|it| of_figure(sweep, it));
+    let mut sections = vec![("Expectations", Vec::from_iter(charts))];
+    let times = Lines::of(&sweep.axes).map(|_| sweep.main_times()).unwrap_or_default();
+    sections.push(("Times", times.iter().filter_map(|it| of_figure(sweep, it)).collect()));
+    // Expectations that hold everywhere tell less than the times do.
+    if goals.iter().all(|it| sweep.misses(it.kind) == 0) {
+        sections.reverse();
+    }
+    for (title, charts) in &sections {
+        section(&mut page, title, charts)?;
+    }
+    let charts =
+        varying.iter().filter(|it| !times.contains(it)).filter_map(|it| of_figure(sweep, it));
     section(&mut page, "Figures that vary most", &Vec::from_iter(charts))?;
     page.fold("All points", &points, true, |page| {
         let mut rows = sweep.table(&goals, &varying);
@@ -60,6 +83,7 @@ pub(super) fn page(sweep: &Overview) -> Result<String, ReportError> {
         titles.iter().for_each(|it| page.element("p class=\"legend\"", it));
         page.element("p class=\"legend\"", RESULTS);
     });
+    page.picture_files(&files);
     Ok(page.finish())
 }
 
@@ -98,11 +122,13 @@ fn cell(goal: Option<&Goal>) -> (Shade, [String; 2]) {
 }
 
 fn of_figure(sweep: &Overview, name: &Name) -> Option<Chart> {
-    let own = Vec::from_iter(sweep.points.iter().map(|it| Figure::find(&it.figures, name)));
+    let own = sweep.figure(name);
+    if let Some(layout) = Lines::of(&sweep.axes) {
+        return Chart::lines(&layout, &own);
+    }
     let (title, unit) = (name.title(), own.iter().flatten().next()?.unit);
     let [axis] = &sweep.axes.0[..] else {
-        let caption = "Each cell shows its worst seed. Darker: worse; purple: never, or no end.";
-        return Some(Chart::map(&title, caption, &sweep.axes, Map::of(name, &own).heat()));
+        return Some(Chart::map(&title, SHADES, &sweep.axes, Map::of(name, &own).heat()));
     };
     let points = Vec::from_iter(own.iter().map(|it| it.map(|it| (it.quantiles.clone(), None))));
     let mut chart = Chart::along(&title, axis, unit, &points);

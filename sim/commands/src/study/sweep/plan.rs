@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use uwasa_sim_engine::run::memory::{Footprint, least_bytes};
 use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::runner::Weight;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_scenario::{Message, Nanos, ScenarioErrors, Source, Spec};
 use xxhash_rust::xxh3::Xxh3;
@@ -73,8 +74,8 @@ pub struct Plan {
     pub manifest: Manifest,
     /// Bytes and nodes of the largest world.
     pub largest: (u64, usize),
-    /// Virtual time of each point.
-    pub durations: Vec<Nanos>,
+    /// The virtual time of each point, and the estimated bytes of its world.
+    sizes: Vec<(Nanos, u64)>,
 }
 
 /// What the runs of a plan are made of.
@@ -211,7 +212,7 @@ impl Plan {
             shard: order.shard,
             units,
         };
-        let Checked { largest, durations, .. } = checked;
+        let Checked { largest, sizes, .. } = checked;
         Ok(Self {
             source: PlanSource {
                 least_bytes: checked.least_bytes,
@@ -223,15 +224,24 @@ impl Plan {
             },
             manifest,
             largest,
-            durations,
+            sizes,
         })
     }
 
-    /// Virtual time of a unit.
-    #[must_use]
-    pub fn duration(&self, unit: usize) -> Nanos {
+    fn size(&self, unit: usize) -> (Nanos, u64) {
         let point = unit.checked_div(self.manifest.seeds.len()).unwrap_or(0);
-        self.durations.get(point).copied().unwrap_or(0)
+        self.sizes.get(point).copied().unwrap_or_default()
+    }
+
+    /// CPU time grows as memory does: linearly with the nodes of a quiet cluster, and with their square in a disturbed one.
+    pub(super) fn weight(&self, unit: usize) -> Weight {
+        Weight::new(self.size(unit).1, self.largest.0)
+    }
+
+    /// The weighted virtual time of a unit.
+    #[must_use]
+    pub fn cost(&self, unit: usize) -> Nanos {
+        self.weight(unit).times(self.size(unit).0)
     }
 }
 
@@ -282,7 +292,7 @@ struct Checked {
     least_bytes: u64,
     bytes_note: Option<&'static str>,
     retired_keys_note: Option<String>,
-    durations: Vec<Nanos>,
+    sizes: Vec<(Nanos, u64)>,
     /// Each message once, in order, with the first point that has it and how many have it.
     refused: Vec<(Message, Point, usize)>,
     known: BTreeMap<String, usize>,
@@ -319,7 +329,7 @@ impl Checked {
         self.least_bytes = self.least_bytes.max(least_bytes(spec));
         let Footprint { bytes, nodes } = Footprint::of(spec);
         self.largest = self.largest.max((bytes, nodes));
-        self.durations.push(scenario.duration);
+        self.sizes.push((scenario.duration, bytes));
         if self.seeds.is_empty() {
             self.seeds.clone_from(&scenario.seeds);
         }

@@ -7,7 +7,9 @@ use uwasa_sim_report::expectations::brief;
 use uwasa_sim_report::plot::{Area, Axis, Heat, Line, Plot, Shade, Stroke};
 use uwasa_sim_report::{Page, ReportError};
 
+use super::across::{Across, Lines};
 use super::expectations::Limits;
+use super::figures::Figure;
 use super::grid::{self, Grid};
 
 /// The style of pages that have such charts.
@@ -16,7 +18,7 @@ pub(crate) const STYLE: &str = include_str!("../../../assets/study.css");
 const NARROW_COLUMNS_MAX: usize = 5;
 /// Values that span a larger factor get a logarithmic axis.
 const LINEAR_SPAN_MAX: f64 = 50.0;
-/// The colours of the measured values, of a second set of them, and of limits.
+/// The colours of the values, of a second set of them, and of limits.
 const COLORS: [usize; 3] = [0, 2, 1];
 
 /// A chart with the heading that the page gives it.
@@ -39,8 +41,9 @@ impl Chart {
         unit: Unit,
         points: &[Option<(Quantiles, Option<Limits>)>],
     ) -> Self {
-        let known =
-            || (0..).zip(points).filter_map(|(at, it)| Some((count(at) + 0.5, it.as_ref()?)));
+        let across = Across::new(axis);
+        let placed = across.placed(points.iter().map(Option::as_ref));
+        let known = || placed.iter().copied();
         let values = known().flat_map(|(_, (it, limits))| {
             let [least, most] = bounds(*limits);
             [it.min, it.median, it.p90, it.max, least, most]
@@ -52,30 +55,62 @@ impl Chart {
         let mut lines = vec![line("median", COLORS[0], Stroke::Solid, medians)];
         for side in 0..2 {
             let limit = known().filter_map(|(x, it)| Some((x, height(Some(bounds(it.1)[side]?)))));
-            let steps = Vec::from_iter(limit.flat_map(|(x, y)| [(x - 0.5, y), (x + 0.5, y)]));
+            let limit = Vec::from_iter(limit);
             let label = ["lower limit", "limit"][side];
             lines
-                .extend((!steps.is_empty()).then(|| line(label, COLORS[2], Stroke::Dashed, steps)));
+                .extend((!limit.is_empty()).then(|| line(label, COLORS[2], Stroke::Dashed, limit)));
         }
         let never = brief(None, unit);
         let caption = has_never.then(|| format!("\"{never}\" is drawn at the top. "));
-        let x = Axis::named(&axis.key, &axis.values);
-        let mut chart = Self::new(title, caption.unwrap_or_default(), x, y, lines);
+        let mut chart = Self::new(title, caption.unwrap_or_default(), across.axis, y, lines);
         let range = known().map(|(x, it)| (x, height(it.0.min), height(it.0.max)));
         chart.plot.band = Some(Area { label: "all seeds".into(), points: range.collect() });
         let marks = known().filter(|(_, it)| it.0.never > 0).map(|(x, _)| (x, top));
-        // Neighbouring names would cover each other, so only the first mark has one.
-        let names = std::iter::once(never).chain(std::iter::repeat(String::new()));
-        chart.plot.marks = names.zip(marks).collect();
+        chart.plot.marks = named_once(never, marks);
         chart
+    }
+
+    /// A figure against a numeric axis, with its median and its worst seed for each value of the other axis. `points` has an
+    /// entry for each point of the grid. `None`: no point has the figure.
+    pub(super) fn lines(layout: &Lines, points: &[Option<&Figure>]) -> Option<Self> {
+        let Figure { name, unit, .. } = points.iter().flatten().next()?;
+        let worst =
+            |it: &Quantiles| if name.is_more_better() && it.never == 0 { it.min } else { it.max };
+        let all = || points.iter().flatten().map(|it| &it.quantiles);
+        let values = sorted(all().flat_map(|it| [it.median, worst(it)]).flatten());
+        let (y, top) = scale(*unit, &values, all().any(|it| it.never > 0));
+        let height = |value: Option<f64>| value.map_or(top, |it| it * factor(*unit));
+        let (mut lines, mut nevers) = (Vec::new(), Vec::new());
+        for (color, (label, indexes)) in layout.lines.iter().enumerate() {
+            let own = layout.across.placed(indexes.iter().map(|at| Some(&points[*at]?.quantiles)));
+            let curve = |value: &dyn Fn(&Quantiles) -> Option<f64>| {
+                own.iter().map(|(x, it)| (*x, height(value(it)))).collect()
+            };
+            lines.push(line(label, color, Stroke::Solid, curve(&|it| it.median)));
+            lines.push(line("", color, Stroke::Dotted, curve(&worst)));
+            nevers.extend(own.iter().filter(|it| it.1.never > 0).map(|it| (it.0, top)));
+        }
+        let caption = "Solid: the median. Dotted: the worst. ".into();
+        let mut chart = Self::new(&name.title(), caption, layout.across.axis.clone(), y, lines);
+        if points.iter().flatten().any(|it| it.is_lower_bound) {
+            chart.remark("Some outages did not end.");
+        }
+        chart.plot.marks = named_once(brief(None, *unit), nevers);
+        Some(chart)
+    }
+
+    /// The chart as a picture of its own, whose subtitle begins with `source`.
+    pub(super) fn picture(self, stem: String, source: &str) -> Plot {
+        let subtitle = format!("{source}. {}", self.plot.subtitle.trim_end());
+        Plot { stem, subtitle, ..self.plot }
     }
 
     /// The share of the seeds that met a goal which has no figure, at each value of an axis.
     pub(super) fn shares(title: &str, axis: &grid::Axis, percents: &[Option<f64>]) -> Self {
-        let points = (0..).zip(percents).filter_map(|(at, it)| Some((count(at) + 0.5, (*it)?)));
-        let lines = vec![line("seeds that met it", COLORS[0], Stroke::Solid, points.collect())];
-        let (x, y) = (Axis::named(&axis.key, &axis.values), Axis::percent("share of the seeds"));
-        Self::new(title, String::new(), x, y, lines)
+        let across = Across::new(axis);
+        let points = across.placed(percents.iter().copied());
+        let lines = vec![line("seeds that met it", COLORS[0], Stroke::Solid, points)];
+        Self::new(title, String::new(), across.axis, Axis::percent("share of the seeds"), lines)
     }
 
     /// A heat map with the last axis across. `cells` has one entry for each point.
@@ -160,6 +195,14 @@ pub(crate) fn section(page: &mut Page, title: &str, charts: &[Chart]) -> Result<
     }
     page.raw("</div>\n");
     Ok(())
+}
+
+/// Marks of which only the first has the name, because neighbouring names would cover each other.
+fn named_once(
+    name: String,
+    places: impl IntoIterator<Item = (f64, f64)>,
+) -> Vec<(String, (f64, f64))> {
+    std::iter::once(name).chain(std::iter::repeat(String::new())).zip(places).collect()
 }
 
 fn bounds(limits: Option<Limits>) -> [Option<f64>; 2] {

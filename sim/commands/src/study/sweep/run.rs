@@ -1,9 +1,11 @@
 //! Runs the units of a sweep that are not finished yet.
 
+use std::cmp::Reverse;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::parallel;
 use uwasa_sim_engine::run::runner::{Progress, RunError};
 
@@ -61,10 +63,16 @@ impl Sweep {
         Self { drawing, ..self }
     }
 
-    /// Units that are not finished, in order.
+    /// Units that are not finished, in the order in which they run: seed by seed, and the largest world first.
+    ///
+    /// A weight is only an estimate. In this order the time left soon rests on runs of every point.
     #[must_use]
     pub fn pending(&self) -> Vec<usize> {
-        self.plan.manifest.own_units().filter(|unit| !self.places.contains(*unit)).collect()
+        let Self { plan, places, .. } = self;
+        let mut units =
+            Vec::from_iter(plan.manifest.own_units().filter(|it| !places.contains(*it)));
+        units.order_by_key(|it| (it % plan.manifest.seeds.len(), Reverse(plan.cost(*it))));
+        units
     }
 
     /// Runs what is pending, at most `jobs` units at once, and writes results and tables. Also returns what the terminal shows.
@@ -118,9 +126,8 @@ fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<Stri
     // Read anew for each unit: a thousand worlds of ten thousand nodes are not kept for later.
     let spec = plan.source.spec(&point).map_err(|errors| SweepError::Input(errors.messages))?;
     let failed = |error| SweepError::Runs(vec![(plan.manifest.unit_in_words(unit), error)]);
-    let Some(run) = progress.run(&spec, plan.source.plugin, seed, None).map_err(failed)? else {
-        return Ok(None);
-    };
+    let run = progress.run_weighted(&spec, plan.source.plugin, seed, None, plan.weight(unit));
+    let Some(run) = run.map_err(failed)? else { return Ok(None) };
     let line = Line { unit, point: point.values(), seed, run: RunRow::of(&spec, run) };
     serde_json::to_string(&line).map(Some).map_err(|error| {
         SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])
@@ -144,5 +151,30 @@ fn keep(
             stop.store(true, Ordering::Relaxed);
             sink.failed.get_or_insert(error);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Grid, Order, Shard};
+    use super::*;
+    use crate::testing::PROGRAM;
+
+    #[test]
+    fn the_time_left_weighs_runs_by_their_size() {
+        let dir = std::env::temp_dir().join(format!("uwasa-weights-{}", std::process::id()));
+        std::fs::create_dir_all(&dir).unwrap();
+        let file = dir.join("s.toml");
+        std::fs::write(&file, "title = 't'\nnodes = 2\nduration = '1s'").unwrap();
+        let grid = Grid(vec!["nodes=2,100".parse().unwrap()]);
+        let order =
+            Order { file, sets: Vec::new(), grid, seeds: Some(vec![1, 2]), shard: Shard::WHOLE };
+        let plan = Plan::new(&PROGRAM, order).unwrap();
+        assert!(plan.cost(2) >= 40 * plan.cost(0));
+        let progress = Progress::default();
+        run_unit(&plan, 0, &progress).unwrap();
+        assert!(progress.weighted_nanos().abs_diff(plan.cost(0)) < plan.cost(0) / 100);
+        assert_eq!(Sweep::open(plan, &dir.join("out")).unwrap().pending(), [2, 0, 3, 1]);
+        std::fs::remove_dir_all(dir).unwrap();
     }
 }

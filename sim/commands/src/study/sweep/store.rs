@@ -157,10 +157,14 @@ impl Store {
         let table = maps.strip_prefix('\n').map_or(table, str::to_owned);
         let mut drafts = vec![results, csv, markdown];
         let undrawn = |error| SweepError::disk(&self.dir, std::io::Error::other(error));
-        let mut files = super::charts::files(&self.manifest, &tables).map_err(undrawn)?;
+        let (pictures, mut files) = (super::charts::pictures(&self.manifest, &tables), Vec::new());
+        for (plot, heat) in &pictures {
+            files.extend(plot.heat_files(heat.clone()).map_err(undrawn)?);
+        }
         let is_whole = tables.is_whole();
         if is_whole {
-            files.push((PAGE.into(), page(&tables.overview).map_err(undrawn)?.into_bytes()));
+            let page = page(&tables.overview, &tables.maps, &pictures).map_err(undrawn)?;
+            files.push((PAGE.into(), page.into_bytes()));
         }
         for (name, bytes) in files {
             let mut draft = Draft::new(&self.dir, &name)?;

@@ -1,7 +1,7 @@
 //! The tables of a sweep: `table.csv` with the quantiles of every figure, and `table.md` with the main ones.
 
 use uwasa_sim_engine::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, SPLIT_DETECTED, Unit, walk,
+    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk,
 };
 use uwasa_sim_engine::results::outcome::{LONGEST, Quantiles, WHOLE_AGAIN, figure};
 use uwasa_sim_engine::results::statistic::Statistic;
@@ -12,7 +12,7 @@ use super::goals::Goals;
 use super::grid::{Grid, Shard};
 use super::labels::labelled;
 use super::maps::{Drawing, Map};
-use super::overview::Overview;
+use super::overview::{MAIN_TIMES, Overview};
 use super::plan::Manifest;
 use super::row::Line;
 use super::series::{BROKEN, Collector, FAILOVER, HELD, Name, Scope, Series, Subject, UNRESOLVED};
@@ -24,9 +24,6 @@ const ROUTES_LEGEND: &str = "A route is `from.to.request`. Each cell is the medi
 pub(super) const RUNS: &str = "runs";
 pub(super) const ZONE: &str = "zone";
 pub(super) const ROUTE: &str = "route";
-
-/// The times that the pictures show.
-const DRAWN: [&str; 4] = [FAILOVER, "t100", RECOVERY.key, SPLIT_DETECTED.key];
 
 /// A row of a Markdown table: its point, and its cells with the headings of their columns.
 struct TableRow {
@@ -104,7 +101,7 @@ impl<'a> Tables<'a> {
         self.overview.add(std::mem::take(&mut self.goals), &all);
         self.maps.iter_mut().for_each(|it| it.add(&all));
         let own = Vec::from_iter(all.iter().filter(|it| it.name.scope != Scope::Wan));
-        for it in columns().filter(|it| DRAWN.contains(&it.key)) {
+        for it in columns().filter(|it| MAIN_TIMES.contains(&it.key)) {
             let (name, times) =
                 (if it.key == RECOVERY.key { "converged" } else { it.head }, it.samples(&own));
             self.score.times.extend(times.map(|(_, times)| (name, Quantiles::of(times))));
