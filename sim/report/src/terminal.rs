@@ -158,7 +158,7 @@ fn key_figures(pool: &PoolSummary<'_>) -> Vec<Row> {
 /// A real run has no such row, because its programs may follow other rules than the formulas.
 fn silence(pool: &PoolSummary<'_>) -> Option<Row> {
     let silence = Silence::of(pool.scenario).filter(|_| pool.real.is_none())?;
-    Some(Row::main(labelled("silence", silence.to_string())))
+    Some(Row::new(figures::is_about_gossip(pool), labelled("silence", silence.to_string())))
 }
 
 fn speed(Outcome { timing, .. }: &Outcome) -> Row {

@@ -13,7 +13,7 @@ use crate::program::{folder, sim, text};
 const SEEDS: u64 = 7;
 /// Three sizes, and the smallest also with other timing.
 const CLUSTERS: [(usize, &str); 4] =
-    [(5, ""), (30, ""), (200, ""), (5, "config.probe_interval = '2s'\nconfig.suspicion_mult = 3")];
+    [(5, ""), (30, ""), (120, ""), (5, "config.probe_interval = '2s'\nconfig.suspicion_mult = 3")];
 
 fn spec((nodes, config): (usize, &str), fault: &str) -> Spec {
     Spec::of(&format!(

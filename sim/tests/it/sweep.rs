@@ -1,4 +1,4 @@
-//! `sim sweep`, `sim merge`, `sim compare` and `sim tune` as users and batch systems meet them: the same bytes whatever
+//! `sim sweep`, `sim merge` and `sim compare` as users and batch systems meet them: the same bytes whatever
 //! was killed, split or run side by side; and wrong input that is told all at once.
 
 use std::fs;
@@ -125,6 +125,12 @@ fn shards_merge_to_the_bytes_of_one_sweep_and_jobs_change_nothing() {
         [
             "held.png",
             "held.svg",
+            "lines-crash.t100.png",
+            "lines-crash.t100.svg",
+            "lines-event.deploy.t100.png",
+            "lines-event.deploy.t100.svg",
+            "lines-whole_again.png",
+            "lines-whole_again.svg",
             "report.html",
             "results.jsonl",
             "sweep.json",
@@ -342,88 +348,6 @@ fn compare_pairs_the_seeds_and_says_who_is_faster() {
     assert!(error.contains("both sides are the same"), "{error}");
     let error = refused(&dir, &["compare", "small.toml", "nowhere.toml", "--set-a", "nodes=x"]);
     assert!(error.contains("nowhere.toml") && error.contains("nodes"), "both at once: {error}");
-}
-
-#[test]
-fn tune_finds_settings_that_a_run_confirms_on_fresh_seeds() {
-    let dir = folder("tune");
-    let wishes = ["--want", "detect=9s", "--want", "bytes=20kB/s"];
-    let args =
-        [&["tune", "--nodes", "9", "--budget", "240", "--out", "out", "--quiet"], &wishes[..]]
-            .concat();
-    let output = sim(&dir, &args);
-    let out = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(0), "{out}{}", text(&output.stderr));
-    for part in
-        ["These settings meet every target", "config = { probe_interval", "profile", "Pareto front"]
-    {
-        assert!(out.contains(part), "no {part:?} in {out}");
-    }
-    for name in ["tuned.toml", "agent.json", "tune.json", "pareto.svg"] {
-        assert!(dir.join("out").join(name).exists(), "{name}");
-    }
-    let agent = fs::read_to_string(dir.join("out/agent.json")).expect("a configuration");
-    assert!(out.contains(&agent), "it is printed as it stands in the file: {out}");
-    let agent: serde_json::Value = serde_json::from_str(&agent).expect("JSON");
-    assert!(agent["profile"].is_string(), "{agent}");
-    let document: serde_json::Value =
-        serde_json::from_slice(&fs::read(dir.join("out/tune.json")).expect("numbers"))
-            .expect("JSON");
-    assert!(document["runs"].as_u64().is_some_and(|runs| runs <= 240));
-    let run = sim(&dir, &["run", "out/tuned.toml", "--no-report", "--quiet"]);
-    assert_eq!(run.status.code(), Some(0), "{}", text(&run.stdout));
-    // What is not to be had is said, with exit code 1.
-    let args = [
-        "tune",
-        "--nodes",
-        "9",
-        "--budget",
-        "20",
-        "--out",
-        "out",
-        "--quiet",
-        "--want",
-        "detect=10ms",
-    ];
-    let output = sim(&dir, &args);
-    assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stdout).contains("No tested settings meet every target"));
-    let page = fs::read_to_string(dir.join("out/report.html")).expect("a page");
-    assert!(page.contains("verdict miss\">No tested settings") && page.contains(">MISSED<"));
-    let error = refused(&dir, &["tune", "--nodes", "9", "--want", "detect=5", "--want", "speed=3"]);
-    assert!(error.contains("no unit"), "{error}");
-}
-
-#[test]
-fn a_share_times_a_hundred_is_told_without_its_rounding_error() {
-    let dir = folder("tune-percent");
-    let args = "tune --nodes 5 --loss 0.07 --budget 2 --out out --quiet --want detect=9s";
-    let output = sim(&dir, &args.split(' ').collect::<Vec<_>>());
-    let read = |name| fs::read_to_string(dir.join("out").join(name)).expect("a file");
-    for told in [text(&output.stdout), read("tuned.toml"), read("pareto.svg"), read("report.html")]
-    {
-        assert!(told.contains(" 7 % loss"), "{told}");
-    }
-}
-
-#[test]
-fn false_failures_are_told_in_the_unit_of_the_wish() {
-    let args = "tune --nodes 5 --budget 2 --out out --quiet --want false-failures=1/node-hour";
-    let out = text(&sim(&folder("tune-unit"), &args.split(' ').collect::<Vec<_>>()).stdout);
-    assert!(out.contains(" node-hours; ") && out.contains(" per node-hour\n"), "{out}");
-    assert!(!out.contains(" in 0.00 node-"), "{out}");
-}
-
-#[test]
-fn tune_measures_the_default_where_a_wish_is_about_it() {
-    let dir = folder("tune-faster");
-    let args = ["tune", "--nodes", "9", "--budget", "40", "--out", "out", "--quiet"];
-    let output = sim(&dir, &[&args[..], &["--want", "detect=1.5x"]].concat());
-    let out = text(&output.stdout);
-    assert!(out.starts_with("With the profile `lan`, every node detects 95 % of crashes"), "{out}");
-    assert!(out.contains("1.5 times as fast is"), "{out}");
-    assert!(!out.contains("-0 ") && !out.contains("(0 runs)"), "{out}");
-    assert!(out.contains("converged after the last crash: median "), "{out}");
 }
 
 #[test]

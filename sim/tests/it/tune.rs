@@ -1,4 +1,4 @@
-//! `sim tune SCENARIO`: what it finds, what it writes, and what it says if nothing passes.
+//! `sim tune`: what it finds, what it writes, and what it says if nothing passes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -74,12 +74,33 @@ fn one_change_is_found_confirmed_on_other_seeds_and_written_for_the_agent() {
     let value: u32 = value.parse().expect("a number");
     assert_eq!(parsed(&dir, "out/agent.json"), json!({ "gossip": { "suspicion_mult": value } }));
     has(&read(&dir, "out/report.html"), &["A &lt;flaky&gt; host", "verdict pass", "<svg"]);
+    let page = read(&dir, "out/report.html");
+    let results = ["<td>chosen<", "<td>no miss so far<", "<td>missed<"];
+    let [chosen, open, missed] = results.map(|it| page.rfind(it).expect(it));
+    assert!(
+        chosen < open && Some(open) < page.find(results[2]) && open < missed,
+        "passing ones come first"
+    );
 
     said(&dir, 1, "run s.toml --no-report");
     said(&dir, 0, "run s.toml --no-report --config-file out/agent.json");
     has(&said(&dir, 0, "run out/tuned.toml --no-report"), &["10 seeds", "2 expectations met"]);
     said(&dir, 0, &format!("{tune} again --jobs 3"));
     assert_eq!(read(&dir, "out/tune.json"), read(&dir, "again/tune.json"));
+}
+
+#[cfg(unix)]
+#[test]
+fn a_terminal_shows_the_price_of_a_change_and_the_size_for_which_it_holds() {
+    let dir = with("price", FLAKY);
+    let args = ["tune", "s.toml", "--vary", "suspicion_mult=20", "--seeds", "2", "--confirm", "2"];
+    let shown = crate::program::on_terminal(&dir, &args, "1", "confirmed on");
+    assert_eq!(shown.matches("before: met in").count(), 2, "also for the crash:\n{shown}");
+    let before = "at 6 hosts, a host may be silent for 4 s; a crash is known after 5.9 s";
+    let after = "at 6 hosts, a host may be silent for 20 s; a crash is known after 21.9 s";
+    for text in [shown, read(&dir, "reports/tune/report.html")] {
+        has(&text, &[before, after, "Bytes sent per live node", "This holds for 6 hosts."]);
+    }
 }
 
 #[test]
@@ -127,6 +148,12 @@ fn goals_that_conflict_are_named_and_no_configuration_is_left() {
     let printed = said(&dir, 1, &format!("{tune} --set expect[1].detected.within=10ms"));
     has(&printed, &["All tested settings miss this: 100 % of the others mark host6"]);
     assert!(!printed.contains("These conflict"), "{printed}");
+    said(
+        &dir,
+        1,
+        "tune s.toml --vary gossip_nodes=4 --seeds 1 --set expect[1].detected.within=10ms --out out",
+    );
+    has(&read(&dir, "out/report.html"), &["own settings: no tested change came nearer"]);
 }
 
 #[test]
@@ -192,7 +219,7 @@ fn a_wrong_question_is_refused_before_anything_runs() {
         ("s.toml --vary suspicion_mult=0", "must be 1 to 1000"),
         ("s.toml --set servers=3 --agent serf", "the servers are those of consul"),
         ("s.toml --want detect=5s", "cannot be used with"),
-        ("--nodes 5 --want detect=5s --vary gossip_nodes", "cannot be used with"),
+        ("--nodes 5 --want detect=5 --want speed=3", "no unit"),
         ("--nodes 5 --want detect=5s --set nodes=4", "change a scenario: name one"),
         ("tuned.toml --out .", "would replace this file"),
         ("--quiet", "sim tune [OPTIONS] <SCENARIO>"),
@@ -208,9 +235,58 @@ fn flaps_of_paused_nodes_are_not_hidden_behind_met_targets() {
     let dir = folder("tune-flaps");
     let tune = |pause| {
         let pauses = format!("--pauses share=0.25,on={pause},off=10s");
-        let args = format!("tune --nodes 6 {pauses} --want detect=3s --budget 4 --out out");
+        let args = format!(
+            "tune --nodes 6 {pauses} --want detect=3s --budget 4 --vary gossip_nodes --out out"
+        );
         text(&sim(&dir, &Vec::from_iter(args.split(' '))).stdout) + &read(&dir, "out/report.html")
     };
     assert_eq!(tune("6s").matches("paused nodes are declared failed and come back").count(), 2);
     assert!(!tune("10ms").contains("come back"));
+}
+
+#[test]
+fn targets_become_a_scenario_that_a_run_confirms() {
+    let dir = folder("tune-targets");
+    let wants =
+        "--want detect=1.5x --want bytes=20kB/s --want t95=1s --want false-failures=1/node-hour";
+    let printed = said(
+        &dir,
+        0,
+        &format!(
+            "tune --nodes 9 --loss 0.07 {wants} --confirm 20 --seeds 4 --vary probe_interval,probe_timeout --out out"
+        ),
+    );
+    has(&printed, &["9 hosts at 7 % loss", "1.5 times as fast is 5.", "  set config."]);
+    has(&printed, &["0 in 3.00 node-hours; with 95 % confidence at most 1.00 per node-hour"]);
+    assert!(parsed(&dir, "out/agent.json")["gossip"].is_object());
+    has(&said(&dir, 0, "run out/tuned.toml --no-report"), &["20 seeds", "4 expectations met"]);
+}
+
+#[test]
+fn missed_targets_leave_their_scenario_but_no_configuration() {
+    let dir = folder("tune-missed-targets");
+    // The second search must know that the first has written the scenario.
+    for _ in 0..2 {
+        let printed = said(&dir, 1, "tune --nodes 5 --budget 12 --want detect=10ms --out out");
+        has(&printed, &["No tested settings meet every expectation", "sim run out/tuned.toml"]);
+    }
+    assert!(!dir.join("out/agent.json").exists());
+    said(&dir, 1, "run out/tuned.toml --no-report");
+}
+
+#[test]
+fn a_rate_that_the_runs_are_too_few_to_prove_is_no_pass() {
+    let dir = folder("tune-rate");
+    let printed = said(
+        &dir,
+        1,
+        "tune --nodes 5 --want false-failures=1/node-week --confirm 2 --seeds 1 --budget 9",
+    );
+    has(
+        &printed,
+        &[
+            "OPEN  at most 1/node-week false positives",
+            "needs 6,040 fresh seeds, so raise --budget",
+        ],
+    );
 }

@@ -38,10 +38,10 @@ impl Invocation {
             }
             Verb::Audit(args) => args.sets.iter().any(|set| adds_servers(set)),
             Verb::Play(_) => true,
-            Verb::Tune(args) => args.scenario.file.as_ref().is_some_and(|file| {
-                let mut varied = args.scenario.vary.iter().flat_map(Vary::keys);
-                self.is_for_servers(file, &args.scenario.sets) || varied.any(adds_servers)
-            }),
+            Verb::Tune(args) => {
+                args.file.as_ref().is_some_and(|file| self.is_for_servers(file, &args.sets))
+                    || args.vary.iter().flat_map(Vary::keys).any(adds_servers)
+            }
             Verb::List(_) | Verb::Merge(_) | Verb::Papers(_) => false,
         }
     }

@@ -21,7 +21,7 @@ use crate::{events, notice, queries};
 const NAMES_MAIN: usize = 3;
 
 /// With servers, a scenario is about their clients.
-fn is_about_gossip(pool: &PoolSummary<'_>) -> bool {
+pub(super) fn is_about_gossip(pool: &PoolSummary<'_>) -> bool {
     pool.writes.as_ref().is_none_or(|it| it.zones.is_empty())
 }
 

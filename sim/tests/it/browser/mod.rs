@@ -296,7 +296,7 @@ fn ten_thousand_nodes() {
 fn the_first_screen_of_a_search_has_its_answers_and_the_configuration() {
     let Some(mut browser) = Page::start() else { return };
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("page-tune");
-    let args = "tune --nodes 9 --loss 0.03 --budget 40 --want detect=2x --want bytes=20kB/s --out";
+    let args = "tune --nodes 9 --loss 0.03 --seeds 4 --confirm 30 --want detect=2x --want bytes=20kB/s --out";
     let mut sim = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
     let ran = sim.args(args.split(' ')).arg(&out).output().expect("sim runs");
     assert!(String::from_utf8_lossy(&ran.stdout).contains("report.html"), "{ran:?}");
@@ -309,7 +309,7 @@ fn the_first_screen_of_a_search_has_its_answers_and_the_configuration() {
         assert_eq!(browser.eval("document.documentElement.scrollWidth"), json!(size.0));
     }
     assert_eq!(browser.eval("document.querySelectorAll('.answers li').length"), json!(2));
-    let compared = "document.querySelector('.status').innerText.includes('2 times as fast is')";
+    let compared = "document.querySelector('.lead').innerText.includes('2 times as fast is')";
     assert_eq!(browser.eval(compared), json!(true));
     let file = std::fs::read_to_string(out.join("agent.json")).expect("a configuration");
     assert_eq!(browser.eval("document.querySelector('header pre').innerText"), json!(file.trim()));

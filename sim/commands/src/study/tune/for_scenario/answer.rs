@@ -1,18 +1,17 @@
 //! The result of a search in words, for the terminal, the page and JSON.
 
+use serde::Serialize;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::counted;
+use uwasa_sim_engine::results::metric_table::FALSE_FAILED;
 
-use super::super::{Answer, Standing};
 use super::Question;
 use super::agent::Configuration;
 use super::search::{Candidate, Found, Seen, nearest};
-use crate::study::sweep::{Figure, Goal, Kind, Name, varying};
+use crate::study::sweep::{Goal, Kind};
 
 /// The most candidates that are shown if none passes.
 const NEAREST_MAX: usize = 4;
-/// The most figures that are shown as side effects.
-const EFFECTS_MAX: usize = 3;
 /// With fewer seeds, settings that fail in one run of ten may well pass their confirmation.
 const CONFIRMED_MIN: usize = 30;
 
@@ -24,11 +23,23 @@ pub(crate) struct Tuning<'a> {
     pub(crate) remarks: Vec<String>,
 }
 
-/// A figure that no expectation bounds, and that the chosen settings change.
-pub(crate) struct Effect {
-    pub(crate) name: Name,
-    pub(crate) before: String,
-    pub(crate) after: String,
+/// The verdict on a goal, or on the whole search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Standing {
+    Met,
+    /// The runs have met it, but are too few.
+    Unproven,
+    Missed,
+}
+
+/// One goal and its verdict.
+pub(crate) struct Answer {
+    /// The goal in words.
+    pub(crate) wish: String,
+    pub(crate) standing: Standing,
+    /// What the runs have shown.
+    pub(crate) measured: String,
 }
 
 impl Tuning<'_> {
@@ -54,8 +65,19 @@ impl Tuning<'_> {
         match self.found.chosen {
             None => Standing::Missed,
             Some(_) if self.confirmed() < self.question.confirmations => Standing::Unproven,
+            Some(_) if self.rate().is_some_and(|it| it.standing != Standing::Met) => {
+                Standing::Unproven
+            }
             Some(_) => Standing::Met,
         }
+    }
+
+    /// The verdict on the rate of false positives, if that is a target and some settings pass.
+    fn rate(&self) -> Option<Answer> {
+        let proof = self.question.proof.filter(|_| self.found.chosen.is_some())?;
+        let (seen, runs) = (self.evidence().total(FALSE_FAILED), self.evidence().seeds.len());
+        let standing = if proof.holds(seen, runs) { Standing::Met } else { Standing::Unproven };
+        Some(Answer { wish: proof.words(), standing, measured: proof.evidence(seen, runs) })
     }
 
     /// Each setting that the best candidate changes: its key, the scenario's value and the new one.
@@ -73,6 +95,9 @@ impl Tuning<'_> {
         };
         match self.standing() {
             Standing::Met => format!("{subject}, confirmed on {seeds}"),
+            Standing::Unproven if self.confirmed() >= self.question.confirmations => {
+                format!("{subject}, but the runs have too many false positives to prove their rate")
+            }
             Standing::Unproven => format!(
                 "{subject} so far, but only {} of {} have run",
                 self.confirmed(),
@@ -88,11 +113,12 @@ impl Tuning<'_> {
 
     /// What the user must know before relying on the result.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        [self.silence(), self.caveat(), self.advice()].into_iter().flatten().collect()
+        let others = [self.unanswered(), self.caveat(), self.advice()].into_iter().flatten();
+        self.evictions().into_iter().chain(others).collect()
     }
 
     /// Says that the chosen settings leave clients without answers, which no expectation of the scenario forbids.
-    fn silence(&self) -> Option<String> {
+    fn unanswered(&self) -> Option<String> {
         let Seen { unanswered, seeds, .. } = self.evidence();
         (self.found.chosen.is_some() && *unanswered > 0).then(|| {
             format!(
@@ -106,7 +132,13 @@ impl Tuning<'_> {
     /// What to do about a search that its budget has ended, or about a confirmation that was too short.
     fn advice(&self) -> Option<String> {
         let budget = counted(self.question.budget, "run");
+        let needed = self.question.proof.map_or(0, |it| it.runs_needed());
         let remedy = match self.standing() {
+            Standing::Unproven if self.confirmed() >= self.question.confirmations => return None,
+            Standing::Unproven if self.confirmed() < needed => &format!(
+                "the rate of false positives needs {}, so raise --budget",
+                counted(needed, "fresh seed")
+            ),
             Standing::Unproven => "raise --budget, or lower --confirm",
             Standing::Missed => "raise --budget, or name fewer settings with --vary",
             Standing::Met if self.confirmed() < CONFIRMED_MIN => {
@@ -117,8 +149,7 @@ impl Tuning<'_> {
             }
             Standing::Met => return None,
         };
-        self.found
-            .is_cut_short
+        (self.found.is_cut_short || self.found.runs >= self.question.budget)
             .then(|| format!("The budget of {budget} ended the search: {remedy}."))
     }
 
@@ -148,20 +179,11 @@ impl Tuning<'_> {
             let answer = Answer { wish: goal.words.clone(), standing, measured: goal.measured() };
             (answer, own)
         };
-        self.goals().into_iter().map(answer).collect()
-    }
-
-    /// The price of the changes: the other figures that they move most.
-    pub(crate) fn effects(&self) -> Vec<Effect> {
-        let sides = [&self.own().seen, self.evidence()];
-        let [before, after] = sides.map(|it| Figure::all(&it.figures.series));
-        let names = varying(&[(&sides[0].goals, &before), (&sides[1].goals, &after)], EFFECTS_MAX);
-        let effect = |name: Name| {
-            let (before, after) = (Figure::find(&before, &name)?, Figure::find(&after, &name)?);
-            Some(Effect { before: before.median(), after: after.median(), name })
-        };
-        let is_changed = self.found.chosen.is_some() && !self.changes().is_empty();
-        names.into_iter().filter(|_| is_changed).filter_map(effect).collect()
+        self.rate()
+            .map(|it| (it, None))
+            .into_iter()
+            .chain(self.goals().into_iter().map(answer))
+            .collect()
     }
 
     /// The agents' settings with the changes; `None` if no candidate passes, so that nobody deploys one that fails.

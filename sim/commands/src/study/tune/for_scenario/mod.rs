@@ -1,14 +1,20 @@
-//! `sim tune SCENARIO`: the fewest changes of the agents' settings with which a scenario meets its own expectations.
+//! `sim tune`: the fewest changes of the agents' settings with which a scenario meets its own expectations.
 //!
 //! No formula covers an arbitrary scenario, so every candidate is simulated. `knobs` says which values are tried, `search`
-//! tries them, `answer` puts the result into words, and `output` writes the files.
+//! tries them, `answer` and `price` put the result into words, and `output` and `page` write the files. If the user gives
+//! targets instead of a scenario, `targets` writes one.
 
 mod agent;
 mod answer;
 mod knobs;
 mod known;
 mod output;
+mod page;
+mod price;
+mod rate;
 mod search;
+mod targets;
+mod wish;
 
 use std::path::PathBuf;
 
@@ -16,12 +22,13 @@ use toml::Value;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_scenario::{ScenarioErrors, Source, Spec};
 
-pub(crate) use super::output::{AGENT, SCENARIO};
 pub(crate) use agent::{Agent, Configuration};
-pub(crate) use answer::Tuning;
+pub(crate) use answer::{Standing, Tuning};
 pub(crate) use knobs::{Space, Vary};
-pub(crate) use output::{foreign, write};
-pub(crate) use search::search;
+pub(crate) use output::{AGENT, SCENARIO, foreign, write};
+pub(crate) use search::{TuneError, search};
+pub(crate) use targets::{Targets, Written};
+pub(crate) use wish::{Pauses, Want, latency, loss};
 
 /// A scenario with the changes of the command line.
 pub(crate) struct Subject {
@@ -104,4 +111,8 @@ pub(crate) struct Question {
     pub(crate) confirmations: usize,
     /// The most runs, including those.
     pub(crate) budget: usize,
+    /// Whether `sim` has written the scenario for the targets of `--want`.
+    pub(crate) is_of_targets: bool,
+    /// A rate of false positives that the confirmation must prove, too.
+    pub(crate) proof: Option<rate::Proof>,
 }

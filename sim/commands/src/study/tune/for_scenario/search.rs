@@ -3,13 +3,16 @@
 //! A candidate gets one seed first. While it misses nothing it gets more, and at last the confirmation on seeds that no run
 //! has used. The order of the runs depends only on their results, so the number of threads does not change the answer.
 
+use thiserror::Error;
 use uwasa_core::collections::Order as _;
-use uwasa_sim_base::{PPM, count, parallel};
+use uwasa_core::trace::MemberState;
+use uwasa_sim_base::{PPM, count, parallel, seconds};
+use uwasa_sim_engine::results::metric_table::{FLAPS, Metric};
 use uwasa_sim_engine::results::outcome::misses_allowed;
-use uwasa_sim_engine::run::runner::Progress;
+use uwasa_sim_engine::run::runner::{Progress, RunError};
+use uwasa_sim_report::silence::Silence;
+use uwasa_sim_scenario::{ExpectKind, ScenarioErrors};
 
-use super::super::TuneError;
-use super::super::rounds::{Contest, halve};
 use super::Question;
 use super::knobs::{Choice, Space};
 use crate::study::sweep::{Collector, Goal, Goals, Kind, RunRow};
@@ -33,6 +36,17 @@ const CHANGE_COST: f64 = 0.05;
 /// A median at this share of its limit has enough room. More room is no reason for a larger change.
 const COMFORTABLE: f64 = 0.75;
 
+/// Why there is no answer.
+#[derive(Debug, Error)]
+pub(crate) enum TuneError {
+    #[error("the options do not give a valid scenario: {0}")]
+    Scenario(#[from] ScenarioErrors),
+    #[error(transparent)]
+    Run(#[from] RunError),
+    #[error("the worker threads could not be started: {0}")]
+    Threads(#[from] rayon::ThreadPoolBuildError),
+}
+
 /// What some runs showed.
 #[derive(Default)]
 pub(super) struct Seen {
@@ -41,6 +55,15 @@ pub(super) struct Seen {
     pub(super) seeds: Vec<u64>,
     /// The number of runs in which some kind of request was never answered.
     pub(super) unanswered: usize,
+}
+
+impl Seen {
+    /// The sum of a count over all runs and pools.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a count")]
+    pub(super) fn total(&self, metric: &Metric) -> usize {
+        let series = self.figures.series.iter().filter(|it| it.name.key == metric.key);
+        series.flat_map(|it| &it.samples).flatten().sum::<f64>() as usize
+    }
 }
 
 pub(super) struct Candidate {
@@ -94,6 +117,17 @@ pub(crate) struct Found {
     pub(crate) runs: usize,
     /// Whether the budget ended the search.
     pub(super) is_cut_short: bool,
+}
+
+impl Found {
+    /// All that have run, for people to read: the chosen one, then those that have missed nothing so far, and then the nearest.
+    pub(super) fn listed(&self) -> Vec<usize> {
+        let mut all = self.ranking.clone();
+        all.order_by_key(|at| {
+            (self.chosen != Some(*at), !self.candidates[*at].missed().is_empty())
+        });
+        all
+    }
 }
 
 /// Searches with at most `jobs` runs at once. After a stop it returns what the finished runs show.
@@ -169,8 +203,12 @@ impl Search<'_> {
             if let Some(confirmed) = self.challenge()? {
                 return Ok(Some(confirmed));
             }
-            let all = self.simulated();
-            let ranked = halve(self, all, if step == 0 { &[] } else { &ROUNDS })?;
+            let mut ranked = self.ranked(self.simulated());
+            for (kept, seeds) in ROUNDS.into_iter().filter(|_| step > 0) {
+                ranked.truncate(kept);
+                self.run(&ranked, seeds)?;
+                ranked = self.ranked(ranked);
+            }
             let Some(distance) = ranked.first().map(|it| self.distance(*it)) else { break };
             stalls = if distance < nearest - CHANGE_COST { 0 } else { stalls + 1 };
             nearest = nearest.min(distance);
@@ -180,7 +218,14 @@ impl Search<'_> {
                 None if stalls >= STALLS_MAX => break,
                 None => self.beam().into_iter().flat_map(|it| self.neighbours(it, false)).collect(),
             };
-            if self.screen(choices)? == 0 {
+            // Those that are too slow run only if no other passes. They can still show which goals conflict.
+            let (slow, others): (Vec<_>, _) =
+                choices.into_iter().partition(|it| self.is_too_slow(it));
+            let runs = self.screen(others)?;
+            if let Some(confirmed) = self.challenge()? {
+                return Ok(Some(confirmed));
+            }
+            if runs + self.screen(slow)? == 0 {
                 break;
             }
         }
@@ -232,7 +277,10 @@ impl Search<'_> {
         let promising = self.candidates.iter().enumerate().filter(|(_, it)| it.is_promising());
         let key = |(at, it): (usize, &Candidate)| {
             let (changes, steps) = (self.changes(at), self.space().steps(&it.choice));
-            (at, [count(changes), it.seen.goals.distance(), it.tightness(), count(steps)])
+            // No target of `--want` is about the flaps of paused hosts, but fewer are better.
+            let flaps = if self.question.is_of_targets { it.seen.total(FLAPS) } else { 0 };
+            let flaps = libm::round(count(flaps) / count(it.seen.seeds.len()));
+            (at, [count(changes), it.seen.goals.distance(), flaps, it.tightness(), count(steps)])
         };
         promising.map(key).reduce(|best, it| if it.1 < best.1 { it } else { best }).map(|it| it.0)
     }
@@ -313,6 +361,17 @@ impl Search<'_> {
         self.space().is_usable(&self.question.subject, choice)
     }
 
+    /// Whether the formula says that most crashes are detected later than the scenario expects.
+    fn is_too_slow(&self, choice: &Choice) -> bool {
+        let Ok(spec) = self.question.subject.with(&self.space().sets(choice)) else { return false };
+        spec.datacenters.iter().any(|pool| {
+            let usual = Silence::of(pool).map_or(0.0, |it| it.crash_known(0.5));
+            pool.expects.iter().any(|it| {
+                matches!(it.kind, ExpectKind::Detected { state: MemberState::Dead, within, .. } if seconds(within) < usual)
+            })
+        })
+    }
+
     fn add(&mut self, choice: Choice) {
         let (seen, confirmation) = (Seen::default(), None);
         self.candidates.push(Candidate {
@@ -373,9 +432,8 @@ impl Search<'_> {
         self.runs += rows.len();
         Ok(rows)
     }
-}
 
-impl Contest for Search<'_> {
+    /// Runs each of these candidates with so many more seeds, as far as seeds and budget go. Returns the number of runs.
     fn run(&mut self, which: &[usize], seeds: usize) -> Result<usize, TuneError> {
         let mut units = Vec::new();
         for step in 0..seeds {
@@ -397,6 +455,7 @@ impl Contest for Search<'_> {
         Ok(rows.len())
     }
 
+    /// These candidates, the nearest first.
     fn ranked(&self, which: Vec<usize>) -> Vec<usize> {
         let mut all = Vec::from_iter(which.into_iter().map(|at| (self.distance(at), at)));
         all.order_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
@@ -456,6 +515,8 @@ mod tests {
             // Nothing is kept for a confirmation, as if an earlier one had failed.
             confirmations: 0,
             budget: 2,
+            is_of_targets: false,
+            proof: None,
         };
         let found = search(&question, 1, &Progress::default()).unwrap();
         let tuning = Tuning { question: &question, found, remarks: Vec::new() };
