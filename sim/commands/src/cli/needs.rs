@@ -9,7 +9,7 @@ use uwasa_sim_scenario::{FOLDER, Spec};
 use super::sweep::SweepArgs;
 use super::{Invocation, Sets, Verb};
 use crate::search::capsule::Capsule;
-use crate::study::tune::for_scenario::Vary;
+use crate::study::tune::Vary;
 
 impl Invocation {
     /// Whether it would run servers or real programs, or read the configuration files of agents.

@@ -16,7 +16,7 @@ use super::config_flags::announce;
 use super::run::Seeds;
 use super::{Console, Exit, Sets, interrupt, memory, progress};
 use crate::program::Program;
-use crate::study::tune::for_scenario::{
+use crate::study::tune::{
     AGENT, Agent, Configuration, Pauses, Question, SCENARIO, Space, Standing, Subject, Targets,
     TuneError, Tuning, Vary, Want, Written, foreign, latency, loss, search, write,
 };

@@ -4,4 +4,4 @@ pub(crate) mod audit;
 pub mod compare;
 pub mod papers;
 pub mod sweep;
-pub mod tune;
+pub(crate) mod tune;

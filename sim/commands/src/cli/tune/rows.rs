@@ -7,7 +7,7 @@ use uwasa_sim_report::terminal::{Row, Text, Tone};
 
 use super::super::findings;
 use crate::study::sweep::page::PAGE;
-use crate::study::tune::for_scenario::{AGENT, SCENARIO, Standing, Tuning};
+use crate::study::tune::{AGENT, SCENARIO, Standing, Tuning};
 
 /// The most expectations that hold before and after the change and are listed on a terminal without `--verbose`.
 const UNCHANGED_MAX: usize = 4;
