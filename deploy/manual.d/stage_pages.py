@@ -64,6 +64,14 @@ def source_page(path: Path) -> Iterator[str]:
         yield f"{fence}{LANGUAGES.get(file.suffix, 'text')}\n{text}\n{fence}"
 
 
+def published(path: Path) -> bytes:
+    """The content of a file. A report of `sim` loses its links to the pictures beside it, which are not committed."""
+    content = path.read_bytes()
+    if path.name != "report.html":
+        return content
+    return re.sub(rb"<details>\n<summary><h2>Pictures as files</h2>.*?</details>\n", b"", content, flags=re.S)
+
+
 def write(file: Path, content: bytes) -> None:
     if file.exists():
         sys.exit(f"two files of the repository would become {file}: rename one")
@@ -96,7 +104,7 @@ def stage(tree: Path) -> None:
     for page, text in pages.items():
         stage_page(page, text, tree)
     for path in files:
-        write(tree / place(path), ("\n\n".join(source_page(path)) + "\n").encode() if is_source(path) else path.read_bytes())
+        write(tree / place(path), ("\n\n".join(source_page(path)) + "\n").encode() if is_source(path) else published(path))
 
 
 if __name__ == "__main__":
