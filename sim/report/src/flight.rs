@@ -107,17 +107,9 @@ fn utc(unix_ms: u64) -> String {
     time.map_or_else(|| "an invalid time".to_owned(), |it| it.format("%F %T%.3f UTC").to_string())
 }
 
-/// Writes the report into `out`, and returns the files.
-pub fn write(
-    summary: &Summary,
-    history: &Document,
-    out: &Path,
-) -> Result<Vec<PathBuf>, ReportError> {
-    let packed = history.to_bytes()?;
-    let mut page = Page::new(&format!("{} – replay report", history.scenario), see::STYLE);
-    page.element("h1", &format!("Flight recording of {}", summary.node));
-    let Summary { start, duration, divergences, members, listed_periods, listed, .. } = summary;
-    page.element("p", &format!("{duration} from {start}. All times count from that start."));
+/// Says how much of the recording was replayed, and with which result.
+fn describe_replay(summary: &Summary, page: &mut Page) {
+    let Summary { divergences, listed_periods, .. } = summary;
     if summary.is_truncated {
         page.element("p", "The file ends inside a frame, so its last inputs are missing.");
     }
@@ -134,6 +126,20 @@ pub fn write(
         page.element("span", divergence);
         page.raw("</p>\n");
     }
+}
+
+/// Writes the report into `out`, and returns the files.
+pub fn write(
+    summary: &Summary,
+    history: &Document,
+    out: &Path,
+) -> Result<Vec<PathBuf>, ReportError> {
+    let packed = history.to_bytes()?;
+    let mut page = Page::new(&format!("{} – replay report", history.scenario), see::STYLE);
+    page.element("h1", &format!("Flight recording of {}", summary.node));
+    let Summary { start, duration, members, listed_periods, listed, .. } = summary;
+    page.element("p", &format!("{duration} from {start}. All times count from that start."));
+    describe_replay(summary, &mut page);
     page.fold("Verdicts", &counted(members.len(), "member"), true, |page| {
         let row = |it: &Explanation| {
             let verdict = it.explained.map_or(String::new(), |at| {
