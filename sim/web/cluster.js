@@ -3,7 +3,7 @@
 /** @import {Surface} from "./dom.js" */
 /** @import {Frame} from "./tape.js" */
 import { partition } from "./actions.js";
-import { byId, surface } from "./dom.js";
+import { byId, isStale, surface } from "./dom.js";
 import { layout } from "./layout.js";
 import { currentPool, explain, state, update } from "./session.js";
 import { POWER, ROLES } from "./tape.js";
@@ -34,6 +34,8 @@ const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 /** @type {number[][]} */
 let places = [];
 let radius = 0;
+/** @type {string[]} What is written in each node. */
+let numbers = [];
 /** @type {number[][] | null} The two ends of the line that is being drawn. */
 let drag = null;
 
@@ -62,8 +64,18 @@ function glide(targets) {
   });
 }
 
+/**
+ * The first or the last number in each name, whichever tells more nodes apart: 7 for `host7.dc1` and for `eu-west-1-host7`.
+ * @param {string[]} names
+ */
+function numbersIn(names) {
+  const [first, last] = [0, -1].map(place => names.map(name => name.match(/\d+/g)?.at(place)?.slice(-3) ?? ""));
+  return new Set(last).size > new Set(first).size ? last : first;
+}
+
 /** @param {Frame} frame */
 export function drawCluster(frame) {
+  if (isStale("numbers", currentPool())) numbers = numbersIn(currentPool().names);
   const canvas = surface("cluster");
   const wanted = layout(frame.side, canvas.width, canvas.height);
   radius = wanted.radius;
@@ -118,7 +130,7 @@ function drawNode({ pen, color, stroke }, frame, node) {
   }
   if (radius < 9) return;
   pen.fillStyle = color(tone === "told" || tone === "failed" ? "on-accent" : "ink");
-  pen.fillText(sign ?? currentPool().names[node].match(/\d{1,3}/)?.[0] ?? "", x, y + 1);
+  pen.fillText(sign ?? numbers[node], x, y + 1);
 }
 
 /** @type {(canvas: Surface, frame: Frame, node: number) => void} */
@@ -133,7 +145,7 @@ function drawCaption({ pen, color, height }, frame, node) {
     pen.fillText(text, x, y, 160);
   };
   const [lines, gap] = [captions(frame, node), 1.3 * radius + 10];
-  if (isNamed) write(currentPool().names[node].slice(0, 24), y - gap, "ink");
+  if (isNamed) write(currentPool().shortNames[node], y - gap, "ink");
   const top = Math.min(y + gap, height + 6 - 12 * lines.length);
   lines.forEach((line, index) => write(line, top + 12 * index, isNotable ? "accent" : "soft"));
 }

@@ -50,8 +50,8 @@ export function drawEditor(source, errors = []) {
  * A text that is refused stays in the editor, to be mended. Call it within `request`.
  * @param {string} source
  */
-export function openText(source) {
-  return open(source).catch(error => {
+export function openText(source, time = 0) {
+  return open(source, { time }).catch(error => {
     drawEditor(source, error.message.split("\n").slice(0, ERRORS_MAX));
     throw error;
   });
@@ -64,7 +64,7 @@ function download() {
 }
 
 async function share() {
-  history.replaceState(null, "", await toFragment(state.scenario.text));
+  history.replaceState(null, "", await toFragment(state.scenario.text, state));
   try {
     await navigator.clipboard.writeText(location.href);
     update({ message: "The link to this run is in the clipboard." });

@@ -7,10 +7,10 @@ import { byId, field, isStale, setText } from "./dom.js";
 import { drawEditor, openText, setUpEditor } from "./editor.js";
 import { ask } from "./engine.js";
 import { drawInputs, setUpInputs } from "./inputs.js";
-import { fromFragment } from "./link.js";
+import { fromFragment, viewOf } from "./link.js";
 import { drawPanels, drawPool, setUpPanels } from "./panels.js";
 import { drawPlot } from "./plot.js";
-import { currentPool, horizon, request, state, update } from "./session.js";
+import { currentPool, horizon, request, showPool, showView, state, update } from "./session.js";
 import { drawTransport, setUpTransport, tick } from "./transport.js";
 
 /** A tab that was hidden goes on where it was. */
@@ -48,7 +48,14 @@ function animate(now, before = now) {
 
 async function start() {
   const { text, library } = await ask("hello");
-  const openLink = async () => openText((await fromFragment(location.hash)) ?? text);
+  const openLink = async () => {
+    const { time, pool, observer } = viewOf(location.hash);
+    await openText((await fromFragment(location.hash)) ?? text, time);
+    // The link is about this moment, which would pass at once.
+    if (time > 0) update({ isPlaying: false });
+    if (pool !== state.pool) showPool(pool);
+    if (observer !== state.observer) showView(observer);
+  };
   setUpEditor([["start", text], ...library]);
   setText("title", "Open a scenario");
   addEventListener("hashchange", () => request(openLink));

@@ -8,7 +8,7 @@ import { ROLES } from "./tape.js";
 
 /** What changes only with the scenario or the pool. */
 export function drawPool() {
-  const [{ title, description, pools }, { names, timeline, omitted, hasServers }] = [state.scenario, currentPool()];
+  const [{ title, description, pools }, { shortNames: names, timeline, omitted, hasServers }] = [state.scenario, currentPool()];
   setText("title", title);
   setText("description", description);
   byId("servers").hidden = !hasServers;
@@ -58,20 +58,28 @@ function status() {
   return `${isStopped ? "Stopped at" : "Computed"} ${seconds(Math.max(0, horizon()), 1)} of ${seconds(scenario.duration, 1)}.`;
 }
 
+/** Marks the verdict that the answer explains, and brings it into view within the panel. The page itself never scrolls. */
+function drawAnswer() {
+  const [before, verdict = "", ...after] = state.why.split(/^(.* <- why\?)$/m);
+  const [text, mark] = [byId("why"), h("mark", {}, verdict)];
+  text.replaceChildren(before, mark, ...after);
+  byId("answer").hidden = text.hidden = !state.why;
+  text.ariaBusy = String(isInquiring());
+  text.scrollTop = mark.offsetTop - text.clientHeight / 2;
+}
+
 /** @param {Frame} frame */
 export function drawPanels(frame) {
   drawLegend(frame);
   if (currentPool().hasServers) setText("servers", servers(frame));
   if (isStale("selected", state.selected)) field("node").value = `${state.selected}`;
+  if (isStale("observer", state.observer)) field("observer").value = `${state.observer}`;
   setText("status", status());
   setText("stop", hasWork() && !isComputing() ? "Continue" : "Stop");
   byId("stop").ariaDisabled = String(!hasWork() && !isComputing());
   if (isStale("result", state.result)) byId("problems").replaceChildren(...(state.result?.problems ?? []).map(it => h("li", {}, it)));
-  if (isStale("why", state.why)) {
-    const wasHidden = byId("why").hidden;
-    Object.assign(byId("why"), { hidden: !state.why, textContent: state.why, ariaBusy: String(isInquiring()) });
-    if (wasHidden || !isInquiring()) byId("why").scrollIntoView({ block: "nearest" });
-  }
+  setText("answer-title", `Why, at ${seconds(state.whyAt)}?`);
+  if (isStale("why", state.why)) drawAnswer();
 }
 
 export function setUpPanels() {
@@ -79,5 +87,6 @@ export function setUpPanels() {
   byId("observer").onchange = () => showView(Number(field("observer").value));
   byId("node").onchange = () => update({ selected: Number(field("node").value), why: "" });
   byId("stop").onclick = () => (isComputing() ? stop() : hasWork() && resume());
+  byId("answer-close").onclick = () => update({ why: "" });
   byId("dismiss").onclick = () => update({ message: "" });
 }

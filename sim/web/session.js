@@ -30,6 +30,8 @@ export const state = {
   /** @type {string[]} */
   undo: [],
   why: "",
+  /** The time that `why` is about. */
+  whyAt: 0,
   message: "",
   /** Requests of the user that wait or run. */
   pending: 0,
@@ -56,6 +58,8 @@ export const isComputing = () => isInquiring() || (hasWork() && !state.isStopped
 /** @param {Partial<typeof state>} changes */
 export function update(changes = {}) {
   Object.assign(state, changes, { needsDrawing: true });
+  // At an earlier time the answer would explain what has not happened yet.
+  if (state.time < state.whyAt) state.why = "";
   if (recording.horizon >= state.time) state.tape = recording;
 }
 
@@ -176,7 +180,8 @@ export async function open(text, { edits = [], time = 0, isAction = false, isUnd
   const needsPlot = !isAction || isBroken;
   isBroken = false;
   const [fragment] = await Promise.all([toFragment(scenario.text), needsPlot && startPlot()]);
-  if (state.undo.length || location.hash) history.replaceState(null, "", fragment);
+  // A link that has just been opened keeps its time and view.
+  if ((state.undo.length || location.hash) && !location.hash.endsWith(fragment.slice(1))) history.replaceState(null, "", fragment);
 }
 
 /** The path to the current pool's keys in the scenario. */
@@ -222,10 +227,10 @@ export function explain() {
     if (horizon() < question.at) throw new Error("The run has not reached this time yet.");
     const { text, observer } = await askJob("why", question);
     if (state.selected !== question.subject) return;
-    if (text) return update({ why: text, message: "" });
+    if (text) return update({ why: text, whyAt: question.at, message: "" });
     if (state.isStopped && !wasStopped) return;
     Object.assign(inquiry, { at: question.at, steps: STEPS.first, isOpen: true });
-    update({ message: "" });
+    update({ whyAt: question.at, message: "" });
     showProgress(0);
     await ask("inquire", { ...question, observer, job: inquiry.job, text: state.scenario.text }).catch(abandonInquiry);
   });

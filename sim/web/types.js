@@ -17,6 +17,7 @@
  * @property {boolean} isWan
  * @property {boolean} hasServers
  * @property {string[]} names The members, then the hosts that claim a name or an address.
+ * @property {string[]} shortNames The same, short enough for the picture and still distinct.
  * @property {number} members
  * @property {string[]} keys
  * @property {[number, string][]} timeline

@@ -30,13 +30,15 @@ fn pool(pool: &Scenario) -> Value {
         Latency::Uniform { low, high } => (low.midpoint(high), high),
         Latency::LogNormal { median, p99, .. } => (median, p99),
     };
+    let names = Vec::from_iter(pool.nodes.iter().map(|it| it.name.as_str()));
     let all = happenings(pool);
     let timeline = all.iter().take(TIMELINE_MAX).map(|(at, label)| json!([micros(*at), label]));
     json!({
         "name": if pool.is_wan { "WAN" } else { &pool.name },
         "isWan": pool.is_wan,
         "hasServers": pool.servers.is_some(),
-        "names": Value::from_iter(pool.nodes.iter().map(|it| it.name.as_str())),
+        "names": names,
+        "shortNames": pool.short_names.as_ref().map_or_else(|| json!(names), |it| json!(it)),
         "keys": pool.servers().map_or(&[][..], |it| &it.keys),
         "timeline": Value::Array(timeline.collect()),
         "omitted": all.len().saturating_sub(TIMELINE_MAX),

@@ -6,6 +6,15 @@ const palette = () => ({
   down: colour("--down"), paused: colour("--paused"), accent: colour("--accent"),
 });
 
+const FONT = "11px system-ui, 'DejaVu Sans', sans-serif";
+
+// The width of the widest label. Pictures make room for it, because labels that are cut may no longer differ.
+function widest(labels) {
+  const pen = document.createElement("canvas").getContext("2d");
+  pen.font = FONT;
+  return Math.ceil(labels.reduce((most, label) => Math.max(most, pen.measureText(label).width), 0));
+}
+
 // Clears a canvas to `height` CSS pixels at its present width, and hands out its context and width.
 function ready(canvas, height) {
   const width = Math.max(280, Math.floor(canvas.parentElement.clientWidth));
@@ -16,7 +25,7 @@ function ready(canvas, height) {
   const pen = canvas.getContext("2d");
   pen.setTransform(ratio, 0, 0, ratio, 0, 0);
   pen.clearRect(0, 0, width, height);
-  pen.font = "11px system-ui, 'DejaVu Sans', sans-serif";
+  pen.font = FONT;
   pen.textBaseline = "middle";
   return { pen, width };
 }

@@ -80,9 +80,12 @@ class Heat {
 
   layout(width) {
     const rowHeight = Math.max(this.lines.length <= 60 ? 12 : 3, Math.min(26, Math.floor(600 / this.lines.length)));
-    const columnWidth = Math.max(2, Math.min(this.columns.length <= 12 ? 64 : 26, Math.floor((width - 104) / this.columns.length)));
-    const fits = this.columns.length * columnWidth + 104 <= width;
-    return { left: 100, top: 86, rowHeight, columnWidth: fits ? columnWidth : (width - 104) / this.columns.length };
+    // The names of the columns rise at 60 degrees, and the last one reaches beyond its column.
+    const { labelWidth } = this.run;
+    const [left, top] = [Math.max(100, labelWidth + 12), Math.max(86, 30 + Math.ceil(0.87 * labelWidth))];
+    const room = width - left - 4 - labelWidth / 2;
+    const columnWidth = Math.max(2, Math.min(this.columns.length <= 12 ? 64 : 26, Math.floor(room / this.columns.length)));
+    return { left, top, rowHeight, columnWidth: Math.min(columnWidth, room / this.columns.length) };
   }
 
   draw(time) {
@@ -153,7 +156,7 @@ class Heat {
     const every = Math.ceil(12 / rowHeight);
     this.lines.forEach((observers, line) => {
       if (line % every === 0) {
-        pen.fillText(fitted(pen, this.run.name(observers[0]), left - 12), left - 6, top + (line + 0.5) * rowHeight);
+        pen.fillText(this.run.label(observers[0]), left - 6, top + (line + 0.5) * rowHeight);
       }
     });
     pen.textAlign = "left";
@@ -163,7 +166,7 @@ class Heat {
       pen.save();
       pen.translate(left + (index + 0.5) * columnWidth, top - 22);
       pen.rotate(-Math.PI / 3);
-      pen.fillText(fitted(pen, this.run.name(subjects[0]), 66), 0, 0);
+      pen.fillText(this.run.label(subjects[0]), 0, 0);
       pen.restore();
     });
     pen.textAlign = "right";

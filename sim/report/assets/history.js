@@ -10,6 +10,17 @@ const seconds = (micros) => {
 };
 const milliseconds = (micros) => `${Math.floor(micros / 1000)}.${String(micros % 1000).padStart(3, "0")} ms`;
 
+// The microseconds that a typed time means, or NaN: `53.912`, `53.912 s`, `500ms`, `1m30s`. Times are shown rounded down to the
+// millisecond, so a whole millisecond includes all that is shown with it, as in `sim why --at`.
+function typedTime(text) {
+  const UNITS = { us: 1, ms: 1e3, s: 1e6, m: 60e6, h: 3600e6, d: 86400e6 };
+  const plain = text.replace(",", ".").replace(/\d$/, "$&s");
+  const parts = [...plain.matchAll(/(\d+\.?\d*|\.\d+)\s*(us|ms|s|m|h|d)\s*/gy)];
+  if (parts.map((it) => it[0]).join("") !== plain) return NaN;
+  const micros = Math.round(parts.reduce((sum, [, number, unit]) => sum + number * UNITS[unit], 0));
+  return micros % 1000 === 0 ? micros + 999 : micros;
+}
+
 async function unpack() {
   const text = element("history").textContent.trim();
   const packed = Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
@@ -24,8 +35,10 @@ function totals(steps) {
 }
 
 class Run {
-  constructor(data) {
+  // `shortNames` are the names for pictures, short and still distinct; the page has them only if some name is long.
+  constructor(data, shortNames) {
     Object.assign(this, data);
+    this.shortNames = shortNames ?? data.names;
     this.at = totals(data.rows.at);
     this.hostNames = data.names.slice(0, data.hosts);
     this.index = new Map(data.names.map((name, index) => [name, index]));
@@ -48,6 +61,8 @@ class Run {
   }
 
   name(index) { return this.names[index] ?? ""; }
+
+  label(index) { return this.shortNames[index] ?? ""; }
 
   // "up", "paused" or "down".
   truth(host, at) {

@@ -69,17 +69,17 @@ class NodeTimeline {
     lane("probes of it fail", 14, (it) => this.drawTicks(it, this.probesOf));
     lane("others see it", 60, (it) => this.drawOpinion(it));
     for (const [subject, changes] of this.lanes) {
-      lane(`it sees ${run.name(subject)}`, 12, (it) => this.drawChanges(it, changes));
+      lane(`it sees ${run.label(subject)}`, 12, (it) => this.drawChanges(it, changes));
     }
     const { pen, width } = ready(canvas, y + 42);
     const colours = palette();
-    const [left, right] = [136, width - 16];
+    const [left, right] = [Math.max(136, 16 + widest(lanes.map((it) => it.name))), width - 16];
     const to = (at) => left + (at / run.duration) * (right - left);
     Object.assign(this, { lanesDrawn: lanes, to, left, right, pen, colours });
     for (const it of lanes) {
       pen.fillStyle = colours.soft;
       pen.textAlign = "right";
-      pen.fillText(fitted(pen, it.name, left - 16), left - 8, it.y + it.height / 2);
+      pen.fillText(it.name, left - 8, it.y + it.height / 2);
       it.paint(it);
     }
     this.drawHappenings(y);
@@ -158,7 +158,8 @@ class NodeTimeline {
     pen.textAlign = "left";
     // Of very many acts only those that name this node are lines; the others are one span with their count.
     const many = run.happenings.length > HAPPENINGS_MAX;
-    const lines = many ? run.happenings.filter(([, what]) => what.split(" ").includes(run.name(this.node))) : run.happenings;
+    const isOwn = (word) => word === run.name(this.node) || word === run.label(this.node);
+    const lines = many ? run.happenings.filter(([, what]) => what.split(" ").some(isOwn)) : run.happenings;
     const others = run.happenings.length - lines.length;
     if (others > 0) {
       const [from, until] = [this.to(run.happenings[0][0]), this.to(run.happenings.at(-1)[0])];

@@ -5,19 +5,20 @@ async function see() {
     state.textContent = "This browser cannot decompress the recorded run: use one from 2023 or later.";
     return;
   }
-  const run = new Run(await unpack());
+  const run = new Run(await unpack(), JSON.parse(element("history").dataset.shortNames ?? "null"));
+  run.labelWidth = widest(run.shortNames);
   const names = element("names");
   for (const name of run.hostNames) names.append(new Option(name));
   element("see-body").hidden = false;
   const why = () => {
     const [observer, subject] = ["why-observer", "why-subject"].map((id) => run.index.get(element(id).value.trim()));
     const wanted = element("why-at").value.trim();
-    const at = wanted === "" ? null : Math.round(Number(wanted.replace(",", ".")) * 1e6);
+    const at = wanted === "" ? null : typedTime(wanted);
     const unknown = ["why-observer", "why-subject"].filter((id) => !run.index.has(element(id).value.trim()));
     let text;
     if (unknown.length > 0) text = `No node is called “${element(unknown[0]).value}”.\n`;
     else if (observer === subject) text = "Observer and subject are the same node: name two.\n";
-    else if (Number.isNaN(at) || (at !== null && (at < 0 || at > run.duration))) text = `The time must be between 0 and ${run.duration / 1e6} seconds.\n`;
+    else if (Number.isNaN(at) || at > run.duration + 999) text = `Enter a time from 0 to ${run.duration / 1e6} s, such as 1.5 or 1m30s.\n`;
     else text = run.why(observer, subject, at);
     element("why-answer").textContent = text;
   };

@@ -75,7 +75,7 @@ class Spread {
     const shown = points.length - this.beyond;
     const step = shown <= 60 ? Math.max(12, Math.min(18, 520 / shown)) : 600 / shown;
     const labels = step >= 9;
-    const [left, top] = [labels ? 100 : 24, 12];
+    const [left, top] = [labels ? Math.max(100, this.run.labelWidth + 12) : 24, 12];
     const { pen, width } = ready(this.canvas, top + Math.max(60, shown * step) + 48);
     const colours = palette();
     const right = width - 16;
@@ -98,7 +98,7 @@ class Spread {
     if (labels) {
       pen.textAlign = "right";
       pen.fillStyle = marked ? colours.ink : there ? colours.soft : colours.line;
-      pen.fillText(fitted(pen, this.run.name(point.node), left - 12), left - 8, y(point));
+      pen.fillText(this.run.label(point.node), left - 8, y(point));
     }
     const dim = path.size > 0 && !marked;
     // The life of the node from when it has the news: what it tells starts on this line.

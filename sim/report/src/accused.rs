@@ -67,7 +67,7 @@ fn names(scenario: &Scenario, members: impl Iterator<Item = NodeIndex>) -> Strin
         }
     }
     spans.order_by_key(|(first, last)| std::cmp::Reverse(last - first));
-    let node = |member: u32| named(scenario.node_name(member));
+    let node = |member: u32| scenario.node_label(member);
     words.extend(spans.into_iter().map(|(first, last)| {
         if first == last { node(first) } else { format!("{} to {}", node(first), node(last)) }
     }));

@@ -3,11 +3,12 @@
 use uwasa_sim_base::{quantile, seconds, sorted, trimmed};
 use uwasa_sim_engine::results::analytic::DetectionFloor;
 use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
-use uwasa_sim_scenario::named;
 
 use super::axis::{Axis, round_up};
 use super::canvas::Color;
-use super::chart::{BLUE, Chart, Curve, GREEN, ORANGE, PURPLE, SKY, SOFT, Stroke, VERMILLION};
+use super::chart::{
+    BLUE, Chart, Curve, GREEN, ORANGE, PURPLE, SKY, SOFT, Stroke, VERMILLION, curve_name,
+};
 use super::facts::Facts;
 use super::figures::{Figure, POINTS_MAX};
 use super::stats::staircase;
@@ -128,11 +129,12 @@ fn departure_groups(results: &[SeedResult]) -> Vec<Group> {
     }
     if distinct.len() <= DEPARTURES_MAX {
         return distinct
-            .into_iter()
+            .iter()
             .map(|(node, kind, turn, members)| {
-                let verb = if kind == "crash" { "crashes" } else { "leaves" };
-                let again = if turn == 0 { "" } else { " again" };
-                group(format!("{} {verb}{again}", named(node)), kind, &members)
+                let verb = if *kind == "crash" { "crashes" } else { "leaves" };
+                let again = if *turn == 0 { "" } else { " again" };
+                let name = curve_name(node, distinct.iter().map(|it| it.0));
+                group(format!("{name} {verb}{again}"), kind, members)
             })
             .collect();
     }

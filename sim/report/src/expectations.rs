@@ -103,6 +103,19 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// The [`Self::deadline`], or else the second of the run at which an expectation about the member lists is judged.
+    pub(super) fn due(self) -> Option<f64> {
+        let Self::Gossip(expect) = self else { return None };
+        if let ExpectKind::ConvergedBy { by: time }
+        | ExpectKind::StateAt { at: time, .. }
+        | ExpectKind::Status { by: time, .. }
+        | ExpectKind::JoinedThenFailed { by: time, .. } = expect.kind
+        {
+            return Some(seconds(time));
+        }
+        self.deadline()
+    }
+
     /// Whether the seed with the lowest value is the one that is nearest to a miss.
     pub(super) fn is_lower_worse(self) -> bool {
         matches!(self.bounds(), [Some(_), None])

@@ -111,10 +111,12 @@ impl Facts {
 /// A path that says nothing about the machine nor about where the command was given: the file name, in `scenarios/`
 /// if it is in a folder of this name.
 pub(super) fn portable(scenario: &Scenario) -> String {
-    let file = scenario.file.as_path();
-    let name = file
-        .file_name()
-        .map_or_else(|| format!("{}.toml", scenario.name), |it| it.display().to_string());
+    let has_file = scenario.file.file_name().is_some();
+    if has_file { portable_path(&scenario.file) } else { format!("{}.toml", scenario.name) }
+}
+
+pub(super) fn portable_path(file: &Path) -> String {
+    let name = file.file_name().unwrap_or_default().display().to_string();
     let folder = file.parent().and_then(Path::file_name);
     if folder.is_some_and(|it| it == "scenarios") { format!("scenarios/{name}") } else { name }
 }

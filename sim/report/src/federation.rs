@@ -11,7 +11,7 @@ use uwasa_sim_scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_l
 use super::facts::portable;
 use super::markup::{Page, escape};
 use super::missed::Missed;
-use super::{ReportError, first, html, invariants};
+use super::{ReportError, Rerun, first, invariants};
 
 /// Most faults of the WAN that the page lists.
 const FAULTS_SHOWN: usize = 50;
@@ -70,10 +70,7 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
     page.element("p class=\"lead\"", &first::unwrapped(&pool.description));
     faults(&mut page, summary.root());
     invariants::section(&mut page, summary.root());
-    page.fold("The scenario", "the file, and the command that reruns it", false, |page| {
-        page.element("pre", &pool.text);
-        page.element("pre", &html::command(pool, &outcome.seeds));
-    });
+    Rerun::of_run(summary.root()).section(&mut page, &[]);
     Ok(page.finish())
 }
 

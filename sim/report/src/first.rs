@@ -92,6 +92,7 @@ pub(super) fn screen(
     let missed = Missed::first(pool);
     status(page, pool, configuration);
     missed.iter().for_each(|it| it.statement(page, ""));
+    missed_under_serf(page, pool);
     warnings(page, pool);
     // There is room for one of these above the picture, unless a missed expectation takes it. The others follow the picture.
     let (writes, checks) = (zones::measured(pool), Checks::of(pool));
@@ -235,6 +236,22 @@ fn status(page: &mut Page, pool: &PoolSummary<'_>, configuration: &Configuration
         page.element("span class=\"none\"", &format!("With {label}: {}.", short(files, 80)));
     }
     page.raw("</p>\n");
+}
+
+/// Names the expectations that only Serf's rules miss, since showing them is the purpose of the comparison.
+fn missed_under_serf(page: &mut Page, pool: &PoolSummary<'_>) {
+    const NAMED: usize = 2;
+    let pairs = pool.serf_expects.iter().zip(&pool.outcome.expects);
+    let missed = Vec::from_iter(pairs.filter(|(serf, own)| own.met && !serf.met).map(|it| it.0));
+    let named = missed
+        .iter()
+        .take(NAMED)
+        .map(|it| format!("{} (met in {} of {})", it.expected, it.held, counted(it.seeds, "seed")));
+    let more = (missed.len() > NAMED).then(|| format!("and {} more", missed.len() - NAMED));
+    if !missed.is_empty() {
+        let all = Vec::from_iter(named.chain(more)).join("; ");
+        page.element("p class=\"warning\"", &format!("Missed only under Serf's rules: {all}."));
+    }
 }
 
 /// Which seed is shown in detail, where it matters: after a miss, for the charts of servers, and for the faults that it has drawn.

@@ -3,12 +3,13 @@
 use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::outcome::{ExpectOutcome, Outcome};
-use uwasa_sim_scenario::Scenario;
 
-use super::facts::{Facts, places, portable};
+use super::facts::{Facts, places};
 use super::figures::Figure;
 use super::markup::{Page, escape};
-use super::{Configuration, first, invariants, overlay, real, see, split_checks, tables, zones};
+use super::{
+    Configuration, Rerun, first, invariants, overlay, real, see, split_checks, tables, zones,
+};
 
 /// The whole page. Each figure comes with its SVG, if it has one; `first` are those on the first screen.
 pub(super) fn page(
@@ -53,7 +54,7 @@ pub(super) fn page(
     page.fold("Results by seed", &counted(results.len(), "seed"), false, |page| {
         tables::seeds(page, pool);
     });
-    source(&mut page, pool, configuration);
+    Rerun::of_run(pool).section(&mut page, configuration);
     page.finish()
 }
 
@@ -93,15 +94,15 @@ fn expectations(page: &mut Page, pool: &PoolSummary<'_>) {
         page.element("small", &place);
         let (class, word) = if expect.met { ("pass", "PASS") } else { ("miss", "MISS") };
         page.raw(format_args!("</td><td><span class=\"tag {class}\">{word}</span></td><td>"));
-        page.raw(escape(&expect.measured));
-        missed_seeds(page, expect);
+        measured(page, expect);
         page.raw(format_args!("</td><td class=\"n\">{}", met_in(expect)));
         if expect.seeds_ppm < 1_000_000 {
             let share = trimmed(f64::from(expect.seeds_ppm) / 1e4, 4);
             page.element("small", &format!("{share} % required"));
         }
         if let Some(serf) = pool.serf_expects.get(index) {
-            page.raw(format_args!("</td><td>{}", met_in(serf)));
+            let tag = if serf.met { "" } else { "<span class=\"tag miss\">missed</span><br/>" };
+            page.raw(format_args!("</td><td>{tag}{}", met_in(serf)));
             page.element("small", &serf.measured);
         }
         page.raw("</td></tr>\n");
@@ -113,14 +114,20 @@ fn met_in(expect: &ExpectOutcome) -> String {
     format!("met in {} of {}", expect.held, counted(expect.seeds, "seed"))
 }
 
-fn missed_seeds(page: &mut Page, expect: &ExpectOutcome) {
+/// A miss leads with a seed that missed, because the median of all seeds may look like a pass.
+fn measured(page: &mut Page, expect: &ExpectOutcome) {
     const LISTED: usize = 3;
-    for miss in expect.misses.iter().take(LISTED) {
+    let lead = expect.first_miss();
+    page.raw(escape(lead.as_ref().unwrap_or(&expect.measured)));
+    for miss in expect.misses.iter().take(LISTED).skip(usize::from(lead.is_some())) {
         page.element("small", &format!("seed {}: {}", miss.seed, miss.measured));
     }
     if expect.misses.len() > LISTED {
         let more = format!("and {} more seeds, all in summary.json", expect.misses.len() - LISTED);
         page.element("small", &more);
+    }
+    if lead.is_some_and(|it| it != expect.measured) && expect.seeds > 1 {
+        page.element("small", &format!("all seeds: {}", expect.measured));
     }
 }
 
@@ -163,65 +170,4 @@ fn notes(page: &mut Page, outcome: &Outcome) {
         }
         page.raw("</ul>\n");
     });
-}
-
-fn source(page: &mut Page, pool: &PoolSummary<'_>, configuration: &Configuration) {
-    let command = if pool.outcome.has_application() {
-        "cargo test".into()
-    } else {
-        command(pool.scenario, &pool.outcome.seeds) + pool.real.as_ref().map_or("", |it| &it.flags)
-    };
-    page.fold("The scenario", "the file, and the command that reruns it", false, |page| {
-        if !configuration.is_empty() {
-            let row = |(label, text): &(&str, String)| vec![(*label).to_owned(), text.clone()];
-            let rows: Vec<Vec<String>> = configuration.iter().map(row).collect();
-            page.table(&["Agent configuration", ""], &rows);
-        }
-        page.element("p", "The scenario as it ran, including command-line overrides:");
-        page.element("pre", &pool.scenario.text);
-        let promise = match pool.real {
-            Some(_) => {
-                "This command repeats the run. Real programs never run twice in the same way:"
-            }
-            None => {
-                "This command gives the same trace hashes on any machine, with any number of jobs:"
-            }
-        };
-        page.element("p", promise);
-        page.element("pre", &command);
-    });
-}
-
-/// The command that repeats the run.
-pub(super) fn command(scenario: &Scenario, seeds: &[u64]) -> String {
-    let file = portable(scenario);
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./+@%".contains(c);
-    let file =
-        if file.chars().all(plain) { file } else { format!("'{}'", file.replace('\'', r"'\''")) };
-    let unbroken = seeds.windows(2).all(|pair| pair[0].checked_add(1) == Some(pair[1]));
-    match (seeds.first(), seeds.last()) {
-        (Some(1), Some(last)) if unbroken => format!("sim run {file} --seeds {last}"),
-        (Some(first), Some(last)) if unbroken => format!("sim run {file} --seeds {first}..{last}"),
-        _ => format!("sim run {file}"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use uwasa_sim_scenario::Spec;
-
-    use super::*;
-
-    #[cfg_attr(windows, ignore = "needs Unix: quoting for sh")]
-    #[test]
-    fn commands_name_the_seeds() {
-        let mut scenario = Spec::of("title = 't'\nnodes = 2\nduration = '1s'").root().clone();
-        scenario.file = "scenarios/x.toml".into();
-        assert_eq!(command(&scenario, &[1]), "sim run scenarios/x.toml --seeds 1");
-        assert_eq!(command(&scenario, &[1, 2, 3]), "sim run scenarios/x.toml --seeds 3");
-        assert_eq!(command(&scenario, &[5, 6]), "sim run scenarios/x.toml --seeds 5..6");
-        assert_eq!(command(&scenario, &[9, 2]), "sim run scenarios/x.toml");
-        scenario.file = "/tmp/my scenario.toml".into();
-        assert_eq!(command(&scenario, &[]), "sim run 'my scenario.toml'");
-    }
 }

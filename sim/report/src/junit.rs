@@ -44,7 +44,7 @@ impl Suite {
     }
 
     /// A case for each expectation and invariant.
-    pub fn of_run(summary: &Summary<'_>, sets: &[String]) -> Self {
+    pub fn of_run(summary: &Summary<'_>) -> Self {
         let outcome = &summary.root().outcome;
         let mut cases = Vec::new();
         for pool in &summary.datacenters {
@@ -56,8 +56,7 @@ impl Suite {
             for it in &pool.outcome.expects {
                 let verdict =
                     it.misses.first().filter(|_| !it.met).map_or(Verdict::Passed, |miss| {
-                        let (seed, replay) =
-                            (miss.seed, summary.root().replay_command(miss.seed, sets));
+                        let (seed, replay) = (miss.seed, summary.root().replay_command(miss.seed));
                         let held = format!("held in {} of {} seeds", it.held, it.seeds);
                         Verdict::Failed(format!(
                             "{held}; seed {seed}: {}\n{} {}\n{replay}",
@@ -71,7 +70,7 @@ impl Suite {
             let verdict = match &it.first {
                 Some(first) => {
                     let (at, replay) =
-                        (nanos_text(first.at), summary.root().replay_command(first.seed, sets));
+                        (nanos_text(first.at), summary.root().replay_command(first.seed));
                     Verdict::Failed(format!(
                         "seed {} at {at}: {}\n{replay}",
                         first.seed, first.text

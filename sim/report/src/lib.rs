@@ -40,6 +40,7 @@ pub mod overlay;
 pub mod plot;
 mod queries;
 mod real;
+mod rerun;
 mod see;
 mod servers;
 #[cfg(test)]
@@ -66,6 +67,7 @@ use uwasa_sim_engine::results::outcome::WriteFigures;
 use uwasa_sim_engine::results::{PoolSummary, Summary, history};
 
 pub use self::markup::Page;
+pub use self::rerun::Rerun;
 pub use self::summary::{SCHEMA, over_seeds, under_serf};
 
 /// Why a report could not be written.

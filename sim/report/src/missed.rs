@@ -1,14 +1,14 @@
 //! The first missed expectation, with which a page opens, and the charts of its own figure.
 
 use uwasa_core::collections::Order as _;
-use uwasa_sim_base::{count, counted, seconds};
+use uwasa_sim_base::{count, counted, percent, seconds};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{FALSE_FAILURES, Metric, SERVER_PEAK, Unit};
 use uwasa_sim_engine::results::outcome::ExpectOutcome;
 use uwasa_sim_scenario::{ExpectKind, Measure, Scale};
 
 use super::axis::{Axis, round_up};
-use super::chart::{BLUE, Bar, Chart, Curve, Fill, Flag, Lane, Lanes, Stroke, VERMILLION};
+use super::chart::{BLUE, Bar, Chart, Curve, Fill, Flag, Lane, Lanes, Mark, Stroke, VERMILLION};
 use super::expectations::{Subject, brief};
 use super::figures::{Figure, POINTS_MAX, event_title};
 use super::markup::{Page, escape};
@@ -48,10 +48,9 @@ impl<'a> Missed<'a> {
             escape(expected)
         ));
         let text = match misses.first() {
-            Some(first) if *seeds > 1 && self.outcome.figures.is_none() => {
+            Some(first) if *seeds > 1 => {
                 format!("Met in {held} of {seeds} seeds. Seed {}: {}.", first.seed, first.measured)
             }
-            _ if *seeds > 1 => format!("Met in {held} of {seeds} seeds: {measured}."),
             _ => format!("Measured: {measured}."),
         };
         page.element("span", &text);
@@ -62,18 +61,24 @@ impl<'a> Missed<'a> {
         page.raw("</p>\n");
     }
 
-    /// Adds its charts to those of the report, and returns the names of those that show it, the best first.
+    /// Adds its charts to those of the report, and returns the names of those that show it. The first one shows the limit and
+    /// the miss, if any does.
     pub(super) fn charts(&self, figures: &mut Vec<Figure>) -> Vec<String> {
         figures.extend(self.traffic());
         let over_time = self.over_time(figures);
-        let by_seed = self.by_seed().filter(|_| over_time.is_none() || self.pool.results.len() > 1);
-        let stems = over_time.into_iter().chain(by_seed.as_ref().map(|_| BY_SEED.into())).collect();
-        figures.extend(by_seed);
+        let figure = figures.iter_mut().find(|it| Some(&it.stem) == over_time.as_ref());
+        let shows_miss = figure.is_some_and(|it| self.add_limits(it));
+        let by_seed = self.by_seed().filter(|_| !shows_miss || self.pool.results.len() > 1);
+        let mut stems = Vec::from_iter(over_time);
+        if let Some(by_seed) = by_seed {
+            stems.insert(usize::from(shows_miss), BY_SEED.into());
+            figures.push(by_seed);
+        }
         stems
     }
 
     /// The name of the chart that shows how its figure came about.
-    fn over_time(&self, figures: &mut [Figure]) -> Option<String> {
+    fn over_time(&self, figures: &[Figure]) -> Option<String> {
         let of_event;
         let stems: &[&str] = match self.subject {
             // The charts of events and queries count all live nodes.
@@ -100,19 +105,60 @@ impl<'a> Missed<'a> {
         };
         let is_drawn =
             |stem: &&&str| figures.iter().any(|it| it.stem == **stem && it.chart.is_some());
-        let stem = (*stems.iter().find(is_drawn)?).to_owned();
-        let chart = figures.iter_mut().find(|it| it.stem == stem)?.chart.as_mut()?;
+        stems.iter().find(is_drawn).map(|it| (*it).to_owned())
+    }
+
+    /// Draws the limits into that chart, and returns whether it then shows the miss. The curves of gossip do not, because they
+    /// cover all seeds, of which most may have met the expectation.
+    fn add_limits(&self, figure: &mut Figure) -> bool {
+        if let Subject::Gossip(expect) = self.subject {
+            self.add_deadline(&expect.kind, figure);
+            return false;
+        }
+        let (stem, Some(chart)) = (&figure.stem, &mut figure.chart) else { return false };
+        let mut is_drawn = false;
         for limit in self.subject.bounds().into_iter().flatten() {
             let label = format!("limit: {}", brief(Some(limit), self.subject.unit()));
-            if stem == writes::STEM {
+            if stem == writes::STEM && limit <= chart.x.end {
                 chart.flags.push(Flag::at(label, limit));
+                is_drawn = true;
             } else if stem == latency::STEM && self.subject.unit() == Unit::Latency {
-                add_limit(chart, label, 1e3 * limit);
+                is_drawn |= add_limit(chart, label, 1e3 * limit);
             } else if stem == TRAFFIC {
-                add_limit(chart, label, limit);
+                is_drawn |= add_limit(chart, label, limit);
             }
         }
-        Some(stem)
+        is_drawn
+    }
+
+    /// Draws the time by which an expectation about gossip had to be met.
+    fn add_deadline(&self, kind: &ExpectKind, figure: &mut Figure) {
+        let (Some(chart), Some(time)) = (&mut figure.chart, self.subject.due()) else { return };
+        let mut limit = brief(Some(time), Unit::Seconds);
+        if let ExpectKind::EventCoverage { coverage_ppm, .. }
+        | ExpectKind::Detected { coverage_ppm, .. } = kind
+        {
+            limit = format!("{} within {limit}", percent(*coverage_ppm));
+            // The models, the lower bound and the marks of Serf's claim would be taken for the limit.
+            chart.curves.retain(|it| it.stroke == Stroke::Solid);
+            chart.marks =
+                vec![Mark { label: "required".into(), at: (time, f64::from(*coverage_ppm) / 1e4) }];
+            figure.caption = format!(
+                "The lines show the share of the {} over all seeds, so they may hide the seeds that missed.",
+                chart.y.label
+            );
+        }
+        let ExpectOutcome { misses, seeds, .. } = self.outcome;
+        let label =
+            format!("limit: {limit}, missed in {} of {}", misses.len(), counted(*seeds, "seed"));
+        if time > chart.x.end {
+            figure.caption += &format!(" The limit, {limit}, lies beyond the axis.");
+        } else if chart.lanes.rows.is_empty() {
+            chart.curves.push(limit_line(label, [(time, 0.0), (time, chart.y.end)]));
+        } else {
+            chart.flags.push(Flag::at(format!("limit: {limit}, missed"), time));
+            chart.flags.order_by(|one, other| one.x.total_cmp(&other.x));
+        }
     }
 
     /// What the busiest server sent in each second of the seed that is shown, if that is the missed figure.
@@ -203,7 +249,8 @@ impl<'a> Missed<'a> {
         });
         seeds.truncate(SEEDS_DRAWN);
         let (scale, symbol) = if unit == Unit::Share { (100.0, "%") } else { (1.0, unit.symbol()) };
-        let limits = Vec::from_iter(self.subject.bounds().into_iter().flatten());
+        let [least, most] = self.subject.bounds();
+        let limits = Vec::from_iter(least.into_iter().chain(most.or(self.subject.deadline())));
         let top =
             seeds.iter().filter_map(|it| it.1).chain(limits.iter().copied()).fold(0.0, f64::max);
         let end = if top > 0.0 { round_up(1.15 * scale * top) } else { 1.0 };
@@ -267,16 +314,13 @@ const fn charts_of_gossip(kind: &ExpectKind) -> &'static [&'static str] {
     }
 }
 
-/// Draws a horizontal line at `limit`, if the axis reaches it.
-fn add_limit(chart: &mut Chart, label: String, limit: f64) {
-    if limit <= chart.y.end {
-        let points = vec![(0.0, limit), (chart.x.end, limit)];
-        chart.curves.push(Curve {
-            label,
-            points,
-            color: VERMILLION,
-            stroke: Stroke::Dashed,
-            width: 2.6,
-        });
-    }
+/// Draws a horizontal line at `limit` if the axis reaches it, and returns whether it does.
+fn add_limit(chart: &mut Chart, label: String, limit: f64) -> bool {
+    let fits = limit <= chart.y.end;
+    chart.curves.extend(fits.then(|| limit_line(label, [(0.0, limit), (chart.x.end, limit)])));
+    fits
+}
+
+fn limit_line(label: String, ends: [(f64, f64); 2]) -> Curve {
+    Curve { label, points: ends.into(), color: VERMILLION, stroke: Stroke::Dashed, width: 2.6 }
 }

@@ -6,7 +6,6 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::seconds;
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::statistic::{Sample, Statistic};
-use uwasa_sim_scenario::named;
 
 /// Whether it happened in every seed, and so belongs to the answer.
 pub(super) fn is_usual(pool: &PoolSummary<'_>) -> bool {
@@ -17,7 +16,7 @@ pub(super) fn is_usual(pool: &PoolSummary<'_>) -> bool {
 pub(super) fn in_words(pool: &PoolSummary<'_>) -> Option<String> {
     let nodes: BTreeSet<_> =
         pool.results.iter().flat_map(|it| &it.mass_failures.nodes).collect_tree();
-    let first = named(pool.scenario.node_name(**nodes.first()?));
+    let first = pool.scenario.node_label(**nodes.first()?);
     let who = if nodes.len() == 1 { first } else { "the first host".into() };
     let reports = pool.results.iter().filter_map(|it| {
         let (at, splits) =

@@ -7,7 +7,9 @@ use std::fmt::Write as _;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
 use uwasa_sim_engine::results::history::Document;
+use uwasa_sim_scenario::short_names;
 
 use super::markup::escape;
 
@@ -61,9 +63,12 @@ pub(super) fn section(recorded: &Recorded<'_>) -> String {
         return html;
     }
     html.push_str(BODY);
+    let names = short_names(&Vec::from_iter(document.names.iter().map(String::as_str)));
+    let names = names.map(|it| format!(" data-short-names=\"{}\"", escape(&json!(it).to_string())));
     let _ = writeln!(
         html,
-        "<script type=\"application/gzip\" id=\"history\">{}</script>",
+        "<script type=\"application/gzip\" id=\"history\"{}>{}</script>",
+        names.unwrap_or_default(),
         STANDARD.encode(packed)
     );
     html.push_str("<script>\n\"use strict\";\n{\n");

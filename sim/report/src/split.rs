@@ -136,7 +136,7 @@ pub(super) fn side_name(
         (1, _) => format!("the {size}"),
         (2, 0) => format!("the first {size}"),
         (2, _) => format!("the other {size}"),
-        _ => format!("the {size} with {}", named(scenario.node_name(group[0]))),
+        _ => format!("the {size} with {}", scenario.node_label(group[0])),
     };
     (name, false)
 }

@@ -28,11 +28,11 @@ const ROWS_SHOWN: usize = 12;
 const NOTES_MAIN: usize = 2;
 
 /// Summary of a run over seeds. On a terminal, the table of expectations takes at most `width` columns.
-pub fn of_run(summary: &Summary<'_>, sets: &[String], width: usize) -> Vec<Row> {
+pub fn of_run(summary: &Summary<'_>, width: usize) -> Vec<Row> {
     let root = summary.root();
     let mut rows = head(summary);
     if summary.wan.is_some() {
-        rows.extend(summary.datacenters.iter().flat_map(|it| of_datacenter(it, sets, width)));
+        rows.extend(summary.datacenters.iter().flat_map(|it| of_datacenter(it, width)));
         rows.push(Row::main(Text::toned(Tone::Strong, "all datacenters")));
         rows.extend(invariants::gist(root));
         rows.extend(notes(root));
@@ -43,7 +43,7 @@ pub fn of_run(summary: &Summary<'_>, sets: &[String], width: usize) -> Vec<Row> 
         }
         rows.push(speed(&root.outcome));
     } else {
-        rows.extend(expectations::rows(root, sets, width));
+        rows.extend(expectations::rows(root, width));
         if root.outcome.expects.is_empty() {
             rows.push(Row::main("  (the scenario has no expectations)"));
         }
@@ -56,17 +56,17 @@ pub fn of_run(summary: &Summary<'_>, sets: &[String], width: usize) -> Vec<Row> 
         }
         rows.extend(key_figures(root));
     }
-    rows.extend(invariants::rows(root, sets));
+    rows.extend(invariants::rows(root));
     rows
 }
 
 /// Summary of one of several datacenters: its expectations, and what its clients saw.
-fn of_datacenter(pool: &PoolSummary<'_>, sets: &[String], width: usize) -> Vec<Row> {
+fn of_datacenter(pool: &PoolSummary<'_>, width: usize) -> Vec<Row> {
     let scenario = pool.scenario;
     let nodes = counted(scenario.members().len(), "node");
     let heading = Text::toned(Tone::Strong, format!("datacenter {}, {nodes}", scenario.name));
     let mut rows = vec![Row::main(heading)];
-    rows.extend(expectations::rows(pool, sets, width));
+    rows.extend(expectations::rows(pool, width));
     rows.extend(clients::by_zone(pool));
     rows.extend(clients::cluster(pool));
     rows.extend(figures::of_datacenter(pool));
@@ -96,7 +96,7 @@ fn route_lines(routes: &[RouteFigures]) -> Vec<String> {
 pub fn of_seed(summary: &Summary<'_>, width: usize) -> Vec<Row> {
     let root = summary.root();
     let (None, [result]) = (&summary.wan, &root.results[..]) else {
-        return of_run(summary, &[], width);
+        return of_run(summary, width);
     };
     let mut rows = head(summary);
     for (expect, verdict) in root.outcome.expects.iter().zip(&result.verdicts) {
@@ -115,7 +115,7 @@ pub fn of_seed(summary: &Summary<'_>, width: usize) -> Vec<Row> {
     let accusations =
         counters::false_positives(&result.false_failures, &result.recovery.told_by_sick);
     rows.extend(counters::totals(result).into_iter().chain(accusations).map(Row::detail));
-    rows.extend(invariants::rows(root, &[]));
+    rows.extend(invariants::rows(root));
     rows
 }
 

@@ -261,7 +261,7 @@ fn lock_lanes(seed: RecordedSeed<'_>) -> Vec<Lane> {
     let mut keys: Vec<(u32, &String)> = (0..).zip(&servers.keys).collect();
     keys.order_by_key(|(_, name)| servers.impact.locks_lost.iter().all(|it| it.key != **name));
     let bar = |it: &locks::Tenure| {
-        let texts = vec![host_in_zone(scenario, it.host), named(scenario.node_name(it.host))];
+        let texts = vec![host_in_zone(scenario, it.host), scenario.node_label(it.host)];
         Bar { from: time(it.from), until: time(it.until), fill: HOLDS, texts, spills: false }
     };
     let lanes = |(key, name): (u32, &String)| {

@@ -1,5 +1,7 @@
 //! A TOML document as a tree in which every value knows where it was written, with `--set` changes applied.
 
+mod write;
+
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -139,6 +141,17 @@ pub(super) fn set(root: &mut Item, index: usize, text: &str, problems: &mut Prob
     if let Err(error) = put(root, &steps, value, place) {
         problems.add(place, path, error);
     }
+}
+
+/// The path of a `--set`, the last two keys of that path, and the value.
+pub(super) fn split_set(text: &str) -> Option<(&str, [&str; 2], Item)> {
+    let (path, raw) = text.split_once('=')?;
+    let keys = steps(path.trim())?.into_iter().fold(["", ""], |keys, step| match step {
+        Step::Key(key) => [keys[1], key],
+        Step::Index(_) => keys,
+    });
+    let place = Place::Flag(0);
+    Some((path.trim(), keys, Item { place, value: flag_value(raw.trim(), place) }))
 }
 
 enum Step<'a> {

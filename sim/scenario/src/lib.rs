@@ -10,6 +10,7 @@
 )]
 
 mod arrivals;
+mod command;
 pub mod config_files;
 mod document;
 mod draws;
@@ -37,8 +38,10 @@ mod script;
 mod select;
 mod servers;
 mod settings;
+mod short_names;
 mod source;
 mod spec;
+mod stand_ins;
 mod start;
 mod story;
 mod tags;
@@ -54,6 +57,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};
 pub use uwasa_sim_base::{Nanos, NodeIndex};
 
+pub use command::{Command, one_line};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub use file::FOLDER;
 pub use latency::draw_latency;
@@ -72,7 +76,8 @@ pub use servers::{
     Role, RoleFault, Schedule, ServerMutant, Servers, Service, SessionSettings, TokenClients,
     TrafficBound, Trigger, Verb, Watched, WritesAgain,
 };
-pub use source::Source;
+pub use short_names::short_names;
+pub use source::{Listing, Source};
 pub use spec::Spec;
 pub use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub use units::{format_duration, parse_duration, parse_size};

@@ -9,7 +9,7 @@ use uwasa_core::config::Config;
 use crate::draws::Draws;
 use crate::{
     Claim, Claimed, Effect, Expect, Fault, FaultKind, FigureBound, Nanos, Network, NodeIndex,
-    NodeSpec, Script, Servers, Start, Work, sampling,
+    NodeSpec, Script, Servers, Source, Start, Work, named, sampling, short_names,
 };
 
 /// One gossip pool of a validated scenario, with the cluster that runs on it: a datacenter, or the WAN pool.
@@ -23,8 +23,12 @@ pub struct Scenario {
     pub title: String,
     /// A few lines: what it teaches.
     pub description: String,
-    /// The text of the file, and above it `--set` changes, as shown in the report.
+    /// The text of the file. It may have gossip keys, so outputs show [`Source::listing`] instead.
     pub text: String,
+    /// The `--set` changes that were applied to the text.
+    pub sets: Vec<String>,
+    /// The [`short_names()`] of the nodes; `None`: no name is long.
+    pub short_names: Option<Vec<String>>,
     /// xxh3 of the resolved scenario text: two runs with the same hash and seed are the same run.
     pub config_hash: u64,
     /// Seeds to run unless the command line says otherwise.
@@ -85,6 +89,8 @@ impl Scenario {
             title: String::new(),
             description: String::new(),
             text: String::new(),
+            sets: Vec::new(),
+            short_names: short_names(&Vec::from_iter(nodes.iter().map(|it| it.name.as_str()))),
             config_hash: 0,
             seeds: vec![1],
             duration,
@@ -110,6 +116,18 @@ impl Scenario {
             compare_with_serf: false,
             draws: Draws::Nothing,
         }
+    }
+
+    /// What the scenario was parsed from.
+    pub fn source(&self) -> Source<'_> {
+        Source { text: &self.text, file: &self.file, sets: &self.sets }
+    }
+
+    /// The name of a node in a label. One that [`named`] would cut is shortened so that it still differs from the others.
+    pub fn node_label(&self, node: NodeIndex) -> String {
+        let (name, short) = (self.node_name(node), self.short_names.as_ref());
+        let short = short.and_then(|it| it.get(node as usize)).filter(|_| named(name) != name);
+        short.map_or_else(|| named(name), String::clone)
     }
 
     /// The name of a node; empty for an index outside the scenario.

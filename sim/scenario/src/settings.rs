@@ -332,6 +332,11 @@ pub(super) fn key(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Key>
     Key::new(&bytes).map_err(|error| field.refuse(error, problems)).ok()
 }
 
+/// The bytes of a text that is a valid key.
+pub(super) fn key_bytes(text: &str) -> Option<Vec<u8>> {
+    hexadecimal(text).or_else(|| base64(text)).filter(|it| Key::new(it).is_ok())
+}
+
 /// One key, or a list whose first key seals.
 pub(super) fn keyring(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Keyring> {
     let fields = if let Written::Array(_) = field.item.value {

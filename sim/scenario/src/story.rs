@@ -75,8 +75,8 @@ pub fn acts(scenario: &Scenario) -> Vec<Act> {
     });
     let claims = (0..).zip(&scenario.nodes).filter_map(|(node, spec)| {
         let claim = spec.claim.filter(|_| scenario.seed_of_peer(node).is_none())?;
-        let owner = named(scenario.node_name(claim.owner));
-        let name = named(&spec.name);
+        let owner = scenario.node_label(claim.owner);
+        let name = scenario.node_label(node);
         let (label, kind) = match claim.what {
             Claimed::Name => (format!("{name} claims the name {owner}"), "claimed names"),
             Claimed::Address => (format!("{name} takes the address of {owner}"), "taken addresses"),
@@ -220,7 +220,7 @@ fn work_words(scenario: &Scenario, kind: &WorkKind) -> (String, &'static str, u6
             (what.into(), "key commands", 1)
         }
         WorkKind::ForceLeave { node, .. } => {
-            (format!("{} forced out", named(scenario.node_name(*node))), "forced leaves", 1)
+            (format!("{} forced out", scenario.node_label(*node)), "forced leaves", 1)
         }
     }
 }
@@ -230,7 +230,7 @@ fn who(scenario: &Scenario, nodes: &[NodeIndex]) -> String {
         [only] => match Role::of(*only) {
             Some((Role::Down, _)) => "stopped hosts".into(),
             Some((_, role)) => role.into(),
-            None => named(scenario.node_name(*only)),
+            None => scenario.node_label(*only),
         },
         several if several.iter().any(|node| Role::of(*node).is_some()) => "several nodes".into(),
         several => format!("{} nodes", several.len()),

@@ -22,7 +22,7 @@ fn shown(seconds: u64, seeds: u64, rest: &str) -> String {
     let spec = Spec::of(&format!("title = 't'\nnodes = 10\nduration = '{seconds}s'\n{rest}"));
     let runs = (1..=seeds).map(|seed| run(&spec, seed, &Options::default())).collect();
     let summary = Summary::new(&spec, runs, &Timing::new(Duration::from_secs(1), 1, 1, 1));
-    Style::Piped.text(terminal::of_run(&summary, &[], 100))
+    Style::Piped.text(terminal::of_run(&summary, 100))
 }
 
 #[track_caller]

@@ -28,6 +28,7 @@ mod paper;
 mod papers;
 mod physics;
 mod play;
+mod printed_commands;
 mod processes;
 mod program;
 mod queries;

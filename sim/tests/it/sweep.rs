@@ -242,7 +242,9 @@ fn a_folder_refuses_another_sweep_and_says_in_what_it_differs() {
     // Other comments and titles are the same sweep; another expectation is not.
     fs::write(dir.join("small.toml"), SMALL.replace("Small", "Still small")).expect("a file");
     sweep(&dir, "out", &[]);
-    assert_eq!(content(&dir.join("out")), before);
+    // Only the page shows the text of the scenario.
+    let changed = content(&dir.join("out")).into_iter().filter(|it| !before.contains(it));
+    assert_eq!(Vec::from_iter(changed.map(|it| it.0)), ["report.html"]);
     fs::write(dir.join("small.toml"), SMALL.replace("within = \"2s\"", "within = \"3s\""))
         .expect("a file");
     assert!(refused(&dir, &[&base[..], &GRID].concat()).contains("scenario hash"));

@@ -112,7 +112,13 @@ fn the_result_under_the_rules_of_serf_is_in_every_output() {
     assert!(!said.contains('\x1b'));
     has_in_order(
         &file(&dir, "report.html"),
-        &["0 of 1 met", "met in 3 of 3 seeds", "met in 0 of 3 seeds"],
+        &[
+            "0 of 1 met",
+            "only under Serf&#39;s rules: event",
+            "</header>",
+            "met in 3 of 3 seeds",
+            "met in 0 of 3 seeds",
+        ],
     );
     assert_eq!(summary(&dir)["expectations"][0]["under_serf"]["held"], 0);
     let json: Value = serde_json::from_str(&piped(&dir, &["--json"])).expect("JSON");
@@ -266,6 +272,52 @@ fn a_page_opens_on_the_missed_figure_or_else_on_the_latency_of_a_healthy_cluster
         );
         has_in_order(&header(&dir), &["Expected: ", "Met in 0 of 2 seeds", parts[0], parts[1]]);
     }
+}
+
+#[test]
+fn a_miss_of_gossip_opens_on_its_limit_and_not_on_marks_that_look_like_one() {
+    let rest = "nodes = 4\nduration = '12s'\nseeds = 2\nnetwork.latency = '150ms'
+        work = [{ at = '1s', event = 'e' }]\nfault = [{ at = '2s', crash = 'host3' }]";
+    let dir = scenario("limit", rest);
+    for (expect, opening, limit) in [
+        (
+            "detected = { node = 'host3', state = 'failed', within = '3s' }",
+            "limit: 3.00 s",
+            "100 % within 3.00 s",
+        ),
+        (
+            "event_coverage = { event = 'e', share = 0.9, within = '100ms' }",
+            "limit: 100 ms",
+            "90 % within 100 ms",
+        ),
+        (
+            "state_at = { at = '11s', subject = 'host3', state = 'alive' }",
+            "limit: 11.0 s",
+            "11.0 s",
+        ),
+    ] {
+        piped(&dir, &["--history", "0", "--set", &format!("expect=[{{ {expect} }}]")]);
+        let header = header(&dir);
+        has_in_order(&header, &["<svg", opening, "missed", "</svg>"]);
+        let line = format!("limit: {limit}, missed in 2 of 2 seeds");
+        let chart = header.split("<figure>").find(|it| it.contains(&line)).expect(&line);
+        assert!(["lower bound", "95 % in 1 s", "calculator"].iter().all(|it| !chart.contains(it)));
+    }
+}
+
+#[test]
+fn a_miss_leads_with_a_seed_that_missed() {
+    let rest = "nodes = 4\nduration = '9s'\nseeds = 12\nfault = [{ at = '1s', crash = 'host3' }]
+        expect = [{ state_at = { at = '2300ms', subject = 'host3', state = 'alive' } }]";
+    let dir = scenario("leading-seed", rest);
+    let json: Value =
+        serde_json::from_str(&piped(&dir, &["--json", "--history", "0"])).expect("JSON");
+    let expect = &json["runs"][0]["expects"][0];
+    assert!(expect["held"] != 0 && expect["met"] == false, "{expect}");
+    let seed = format!("seed {}: ", expect["misses"][0]["seed"]);
+    assert!(expect["measured"].as_str().expect("text").starts_with(&seed), "{expect}");
+    has_in_order(&file(&dir, "report.html"), &[&format!("MISS</span></td><td>{seed}")]);
+    assert_eq!(piped(&dir, &["--no-report"]).matches(&seed).count(), 1);
 }
 
 #[test]

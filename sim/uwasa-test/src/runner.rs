@@ -75,7 +75,7 @@ impl<A: Application> Runner<'_, A> {
         outcome.met &= violation.is_none() && unchecked.is_empty();
         let mut details = match violation.as_ref().zip(journal.lock().ok()) {
             Some((found, journal)) => vec![journal.text(spec.root(), found)],
-            None => vec![terminal::Style::Piped.text(terminal::of_run(&summary, &[], usize::MAX))],
+            None => vec![terminal::Style::Piped.text(terminal::of_run(&summary, usize::MAX))],
         };
         if let Some(directory) = self.report {
             summary.record_shown_seeds(|seed| {

@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::folder;
 use uwasa_sim_engine::run::Run;
-use uwasa_sim_report::ReportError;
-use uwasa_sim_scenario::Spec;
+use uwasa_sim_report::{ReportError, Rerun};
 use uwasa_sim_scenario::config_files::Configured;
+use uwasa_sim_scenario::{Command, Source, Spec, one_line};
 
 use super::config_flags::{ConfigFlags, announce};
 use super::run::Seeds;
@@ -135,14 +135,17 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
         return Exit::Input;
     }
     let Some([a, b]) = load_sides(args, files, &sets, program, console) else { return Exit::Input };
-    let (sets, a, b) = ([a.sets, b.sets], a.spec, b.spec);
+    let (a, b) = (a.spec, b.spec);
+    let sources = [a.root().source(), b.root().source()];
+    let sets = sources.map(Source::shown_sets);
     let seeds = args.seeds.as_ref().map_or_else(|| a.root().seeds.clone(), |seeds| seeds.0.clone());
     if let Some(Err(error)) = args.out.as_deref().map(folder::check) {
         console.error(error.to_string());
         return Exit::Failed;
     }
     let names = [0, 1].map(|side| {
-        let sets = String::from_iter(sets[side].iter().map(|set| format!(" --set {set}")));
+        let sets =
+            String::from_iter(sets[side].iter().map(|set| format!(" --set {}", one_line(set))));
         format!("{}{sets}", files[side].display())
     });
     let compared = match both_sides(args, [&a, &b], names, seeds, program, console) {
@@ -154,7 +157,7 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
     }
     let usual = || Path::new("reports").join(format!("compare-{}", a.root().name));
     let out = (!args.no_report).then(|| args.out.clone().unwrap_or_else(usual));
-    let written = out.map(|out| write(&compared, &out)).transpose();
+    let written = out.map(|out| write(&compared, sources, &out)).transpose();
     if args.json {
         let side = |at: usize, spec: &Spec| Side {
             file: files[at],
@@ -174,8 +177,20 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
 }
 
 /// Writes the page, and returns its path.
-fn write(compared: &Compared, out: &Path) -> Result<PathBuf, ReportError> {
-    folder::exchange(out, &[(PAGE.into(), compare::page(compared)?.into_bytes())], &|_| false)?;
+fn write(
+    compared: &Compared,
+    sources: [Source<'_>; 2],
+    out: &Path,
+) -> Result<PathBuf, ReportError> {
+    let rerun = Rerun::new(sources, &compared.seeds, |[a, b]| {
+        let files = Command::new("compare", a.file).file(b.file);
+        files.sets("--set-a", a).sets("--set-b", b).seeds(&compared.seeds)
+    });
+    folder::exchange(
+        out,
+        &[(PAGE.into(), compare::page(compared, &rerun)?.into_bytes())],
+        &|_| false,
+    )?;
     Ok(out.join(PAGE))
 }
 

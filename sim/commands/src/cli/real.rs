@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use uwasa_sim_base::shell_word;
 use uwasa_sim_engine::results::outcome::{Note, Timing};
 use uwasa_sim_engine::results::{Run, Summary};
 use uwasa_sim_engine::run::real::{RealRunner, RealScenario};
@@ -78,8 +77,7 @@ impl RealBatch<'_> {
             .unzip();
         let timing = Timing::new(began.elapsed(), root.duration, runs.len(), 1);
         let mut summary = Summary::new(spec, runs, &timing);
-        let flag = |it: &PathBuf| format!(" --real {}", shell_word(&it.display().to_string()));
-        let programs = (self.scenario.programs(), self.programs.iter().map(flag).collect());
+        let programs = (self.scenario.programs(), self.programs.into());
         let pool = summary.root_mut();
         pool.make_real(programs, conditions, simulated.datacenters.swap_remove(0));
         let notes =

@@ -143,6 +143,12 @@ pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> E
     let Some(scenarios) = load_all(&args.files, &args.sets, program, console) else {
         return Exit::Input;
     };
+    // Real agents read their keys from files in the directory of the report.
+    let for_run = |it: Configured| if args.real.is_empty() { Ok(it) } else { it.with_stand_ins() };
+    let scenarios = scenarios.into_iter().map(for_run).collect::<Result<Vec<_>, _>>();
+    let Ok(scenarios) = scenarios.map_err(|it| console.errors(&it.to_string())) else {
+        return Exit::Input;
+    };
     if let Some(name) = same_name(&scenarios).filter(|_| !args.no_report) {
         console.error(format!(
             "two of the files are named {name}: their reports would overwrite each other; run them one by one with \
@@ -251,7 +257,7 @@ fn run_one(
     program: &Program,
     console: &mut Console,
 ) -> Exit {
-    let Configured { spec, sets, account, .. } = configured;
+    let Configured { spec, account, .. } = configured;
     let scenario = spec.root();
     let seeds = args.seeds_of(spec);
     let summary = match simulate(spec, real, args, stop, program, console) {
@@ -266,7 +272,7 @@ fn run_one(
     let (met, unfinished) =
         (summary.root().outcome.met, seeds.len() - summary.root().results.len());
     all.verdict.add(&summary);
-    all.suites.push(Suite::of_run(&summary, sets));
+    all.suites.push(Suite::of_run(&summary));
     all.snapshots.extend((unfinished == 0).then(|| snapshot::text(&summary)));
     all.is_inconclusive |= summary.root().is_inconclusive();
     let mut exit = if met || summary.root().is_inconclusive() { Exit::Met } else { Exit::Missed };
@@ -286,7 +292,7 @@ fn run_one(
         });
     }
     if args.json {
-        let run = document(&summary, sets).and_then(|mut run| {
+        let run = document(&summary).and_then(|mut run| {
             run["report"] = to_value(files)?;
             if !capsules.is_empty() {
                 run["capsules"] = to_value(capsules)?;
@@ -302,7 +308,7 @@ fn run_one(
         let complain = |error| console.error(format!("cannot encode the results as JSON: {error}"));
         all.documents.extend(run.map_err(complain));
     } else if !args.quiet || !met || summary.root().is_inconclusive() {
-        let mut rows = terminal::of_run(&summary, sets, console.width().unwrap_or(usize::MAX));
+        let mut rows = terminal::of_run(&summary, console.width().unwrap_or(usize::MAX));
         rows.extend(config_flags::lines(account.as_ref()).map(Row::main));
         rows.extend(pointers(&capsules, page(&files), args.verbose));
         console.rows(rows, args.verbose);
@@ -366,7 +372,7 @@ fn simulate<'s>(
 }
 
 /// One run as `--json` prints it. With several datacenters, the figures at the top are those of their WAN pool.
-fn document(summary: &Summary<'_>, sets: &[String]) -> serde_json::Result<Value> {
+fn document(summary: &Summary<'_>) -> serde_json::Result<Value> {
     let of_pool = |pool: &PoolSummary<'_>, missed: Option<u64>| -> serde_json::Result<Value> {
         let mut run = to_value(&pool.outcome)?;
         if let Value::Object(figures) = json!(report::over_seeds(pool)) {
@@ -377,7 +383,7 @@ fn document(summary: &Summary<'_>, sets: &[String]) -> serde_json::Result<Value>
         }
         run["trace_hashes"] =
             pool.results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect();
-        run["replay"] = json!(missed.map(|seed| pool.replay_command(seed, sets)));
+        run["replay"] = json!(missed.map(|seed| pool.replay_command(seed)));
         run["report"] = json!([]);
         if let Some(real) = &pool.real {
             (run["real"], run["trace_hashes"]) = (to_value(real)?, json!([]));

@@ -1,5 +1,6 @@
 //! `sim tune`: checks the question, runs the search, and prints the answer.
 
+mod rerun;
 mod rows;
 
 use std::path::{Path, PathBuf};
@@ -62,6 +63,8 @@ Exit codes:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, override_usage = USAGE)]
 pub(super) struct TuneArgs {
+    #[command(flatten)]
+    typed: rerun::Typed,
     /// Scenario file, whose expectations are the goals
     #[arg(value_name = "SCENARIO")]
     pub(super) file: Option<PathBuf>,
@@ -164,7 +167,7 @@ fn answer(
     remarks.extend(stop.load(Ordering::Relaxed).then(|| "The search was interrupted.".into()));
     remarks.extend(spec.root().bytes_note().map(|_| "Bytes are estimated from a sample.".into()));
     let tuning = Tuning { question, found, remarks };
-    let written = write(&tuning, &args.out);
+    let written = write(&tuning, &args.typed.rerun(question), &args.out);
     let out = written.is_ok().then_some(args.out.as_path());
     console.rows(rows::rows(&tuning, out, args.verbose), args.verbose);
     written.map_err(|error| unwritable(&error, console))?;

@@ -4,13 +4,11 @@
 const COLUMN_MIN: usize = 14;
 /// These stay with the number before them.
 const UNITS: [&str; 4] = ["s", "ms", "%", "B/s"];
-/// A command stays on one line, so that it can be copied.
-const COMMAND: &str = "sim replay ";
 
 /// The parts of `line`. They continue below the start of its last column, or else a little to the right of its own start.
 pub(super) fn wrap(line: &str, width: usize) -> Vec<String> {
     let letters = Vec::from_iter(line.chars());
-    if letters.len() <= width || line.contains(COMMAND) {
+    if letters.len() <= width || has_command(line) {
         return vec![line.into()];
     }
     let starts_column = |at: &usize| letters[at - 2..*at] == [' '; 2] && letters[*at] != ' ';
@@ -42,6 +40,12 @@ pub(super) fn wrap(line: &str, width: usize) -> Vec<String> {
     }
     parts.push(part);
     parts
+}
+
+/// Whether the line is a label and a command, which stays on one line so that it can be copied.
+fn has_command(line: &str) -> bool {
+    let rest = line.split_once(':').map_or("", |(_, rest)| rest.trim_start());
+    ["sim replay ", "sim run "].iter().any(|it| rest.starts_with(it))
 }
 
 fn words(text: &str) -> Vec<String> {
@@ -83,5 +87,7 @@ mod tests {
         );
         let command = "  replay: sim replay scenarios/52-nodes.toml --seed 17";
         assert_eq!(wrap(command, 30), [command]);
+        let real = "  replay: sim run zone-cut --seeds 1 --real /usr/bin/serf";
+        assert_eq!(wrap(real, 30), [real]);
     }
 }

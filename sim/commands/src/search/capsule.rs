@@ -168,7 +168,7 @@ impl Capsule {
     /// The command that shows the run again.
     #[must_use]
     pub fn replay_command(file: &Path) -> String {
-        format!("sim replay {}", file.display())
+        uwasa_sim_scenario::Command::new("replay", file).to_string()
     }
 }
 

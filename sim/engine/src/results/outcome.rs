@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
-use uwasa_sim_base::{PPM, count, quantile_among, seconds, shell_word, sorted};
+use uwasa_sim_base::{PPM, count, quantile_among, seconds, sorted};
 use uwasa_sim_scenario::{Expect, ExpectKind, Nanos, Scenario};
 
 use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, Values};
@@ -95,6 +95,14 @@ pub struct ExpectOutcome {
     pub measured: String,
     /// The same as numbers, if the expectation measures one number per seed (seconds, or a count).
     pub figures: Option<Quantiles>,
+}
+
+impl ExpectOutcome {
+    /// The first seed that missed it and what that seed measured, if it is not met.
+    pub fn first_miss(&self) -> Option<String> {
+        let miss = self.misses.first().filter(|_| !self.met)?;
+        Some(format!("seed {}: {}", miss.seed, miss.measured))
+    }
 }
 
 /// One seed that missed an expectation.
@@ -293,21 +301,6 @@ impl Outcome {
             timing,
         }
     }
-
-    /// The command that runs one seed of this scenario again, with the same `--set` changes.
-    #[must_use]
-    pub fn replay_command(&self, seed: u64, sets: &[String]) -> String {
-        if self.has_application() {
-            return format!("Simulation::new(this scenario, ..).seeds([{seed}]).run()");
-        }
-        let mut command =
-            format!("sim replay {} --seed {seed}", shell_word(&self.file.display().to_string()));
-        for set in sets {
-            command.push_str(" --set ");
-            command.push_str(&shell_word(set));
-        }
-        command
-    }
 }
 
 /// How many of `seeds` runs may miss an expectation that `seeds_ppm` of them must meet.
@@ -326,14 +319,15 @@ fn judge_expect(
 ) -> ExpectOutcome {
     let counted = if expect.of_reachable { ", of those that the sender can reach" } else { "" };
     let figures = measure(results, index, &expect.kind);
+    let tally = tally(results, index, expect.seeds_ppm);
     ExpectOutcome {
         place: scenario.place(expect.line),
         expected: words::recovery_in_words(scenario, expect)
             .unwrap_or_else(|| expectation_in_words(scenario, &expect.kind) + counted),
         reason: expect.reason.clone(),
-        measured: measured_in_words(results, index, figures.as_ref(), &expect.kind),
+        measured: measured_in_words(results, index, figures.as_ref(), &expect.kind, tally.met),
         figures,
-        ..tally(results, index, expect.seeds_ppm)
+        ..tally
     }
 }
 
@@ -402,15 +396,16 @@ fn measured_in_words(
     index: usize,
     figures: Option<&Quantiles>,
     kind: &ExpectKind,
+    is_met: bool,
 ) -> String {
     if let [only] = results {
         return only.verdicts.get(index).map_or_else(String::new, |it| it.measured.clone());
     }
     let Some(figures) = figures else {
-        let verdicts = results.iter().filter_map(|it| Some((it.seed, it.verdicts.get(index)?)));
-        let first_held = verdicts.into_iter().find(|(_, verdict)| verdict.held);
-        return first_held.map_or_else(
-            || "it held in no seed".into(),
+        // The seed that is named agrees with the verdict over all seeds.
+        let mut verdicts = results.iter().filter_map(|it| Some((it.seed, it.verdicts.get(index)?)));
+        return verdicts.find(|(_, verdict)| verdict.held == is_met).map_or_else(
+            || "not evaluated".into(),
             |(seed, verdict)| format!("seed {seed}: {}", verdict.measured),
         );
     };
@@ -552,17 +547,5 @@ mod tests {
         assert_eq!(outcome.notes.len(), 1);
         assert_eq!((outcome.notes[0].first_seed, outcome.notes[0].seeds), (1, 2));
         assert_eq!(outcome.bytes_per_node_second.median, Some(200.0));
-    }
-
-    #[cfg_attr(windows, ignore = "needs Unix: quoting for sh")]
-    #[test]
-    fn the_replay_command_survives_a_shell() {
-        let outcome = judged(&[seed(1, &[0], false)]);
-        let sets = ["network.latency={ low = \"1ms\", high = \"2ms\" }".to_owned()];
-        assert_eq!(
-            outcome.replay_command(17, &sets),
-            "sim replay 'my file.toml' --seed 17 --set 'network.latency={ low = \"1ms\", high = \"2ms\" }'"
-        );
-        assert_eq!(shell_word("fault[0].at=5s"), "'fault[0].at=5s'");
     }
 }

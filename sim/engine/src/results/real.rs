@@ -107,9 +107,9 @@ fn symbol<S: serde::Serializer>(unit: &Unit, serializer: S) -> Result<S::Ok, S::
 pub struct RealRuns {
     /// Each with its version.
     pub programs: Vec<String>,
-    /// The flags that repeat the run.
+    /// The programs as `--real` has named them.
     #[serde(skip)]
-    pub flags: String,
+    pub paths: Vec<PathBuf>,
     pub runs: Vec<Conditions>,
     pub simulated_seeds: usize,
     #[serde(skip)]
@@ -135,7 +135,7 @@ impl PoolSummary<'_> {
     /// Declares that these results are those of real programs, and compares them with `simulated`.
     pub fn make_real(
         &mut self,
-        (programs, flags): (Vec<String>, String),
+        (programs, paths): (Vec<String>, Vec<PathBuf>),
         runs: Vec<Conditions>,
         simulated: PoolSummary<'_>,
     ) {
@@ -154,7 +154,7 @@ impl PoolSummary<'_> {
         });
         let (figures, simulated) = (compared.collect(), simulated.results);
         let simulated_seeds = simulated.len();
-        self.real = Some(RealRuns { programs, flags, runs, simulated_seeds, simulated, figures });
+        self.real = Some(RealRuns { programs, paths, runs, simulated_seeds, simulated, figures });
     }
 
     /// Whether the real runs have no verdict. A violated invariant or an exit is always a failure, and a missed expectation is one

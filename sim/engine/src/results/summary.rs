@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use uwasa_sim_base::{seconds, shell_word, sorted};
-use uwasa_sim_scenario::{Objective, Scenario, Spec};
+use uwasa_sim_base::{seconds, sorted};
+use uwasa_sim_scenario::{Command, Objective, Scenario, Source, Spec};
 
 use super::Run;
 use super::history::Document;
@@ -173,11 +173,25 @@ impl<'a> PoolSummary<'a> {
     }
 
     /// The command that runs one seed again.
-    pub fn replay_command(&self, seed: u64, sets: &[String]) -> String {
-        let Some(real) = &self.real else { return self.outcome.replay_command(seed, sets) };
-        let file = shell_word(&self.outcome.file.display().to_string()).to_string();
-        let sets = String::from_iter(sets.iter().map(|it| format!(" --set {}", shell_word(it))));
-        format!("sim run {file} --seeds {seed}..{seed}{sets}{}", real.flags)
+    pub fn replay_command(&self, seed: u64) -> String {
+        let source = self.scenario.source();
+        if self.outcome.has_application() {
+            format!("Simulation::new(this scenario, ..).seeds([{seed}]).run()")
+        } else if self.real.is_some() {
+            self.run_command(source, &[seed]).to_string()
+        } else {
+            Command::new("replay", source.file)
+                .flag("--seed", seed)
+                .sets("--set", source)
+                .to_string()
+        }
+    }
+
+    /// The `sim run` of these seeds, on the same programs if the runs were real.
+    pub fn run_command(&self, source: Source<'_>, seeds: &[u64]) -> Command {
+        let programs = self.real.iter().flat_map(|it| &it.paths);
+        let command = Command::of("run", source).seeds(seeds);
+        programs.fold(command, |command, it| command.flag("--real", it.display()))
     }
 
     /// A metric over all seeds; `None`: it does not apply.

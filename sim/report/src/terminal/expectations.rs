@@ -18,7 +18,7 @@ const TEXT_MIN: usize = 30;
 
 type Cell = (Tone, String);
 
-pub(super) fn rows(pool: &PoolSummary<'_>, sets: &[String], width: usize) -> Vec<Row> {
+pub(super) fn rows(pool: &PoolSummary<'_>, width: usize) -> Vec<Row> {
     let expects = &pool.outcome.expects;
     let of_one = |(index, subject)| cells(pool, subject, index);
     let subjects = Subject::all(pool.scenario).into_iter().take(expects.len());
@@ -37,7 +37,7 @@ pub(super) fn rows(pool: &PoolSummary<'_>, sets: &[String], width: usize) -> Vec
         rows.push(Row::main(Text::status(tone, word, &expect.expected)).pipe_only());
         let lines = table.lines(Text::status(tone, word, ""), &expect.expected, cells);
         rows.extend(lines.into_iter().map(|it| Row::main(it).screen_only()));
-        rows.extend(results(expect, pool, sets));
+        rows.extend(results(expect, pool));
         rows.extend(pool.serf_expects.get(index).map(under_serf));
     }
     rows
@@ -124,7 +124,7 @@ fn split(text: &str, room: usize) -> (&str, &str) {
 }
 
 /// The lines below an expectation: what was measured, and for a miss the seed to look at.
-fn results(expect: &ExpectOutcome, pool: &PoolSummary<'_>, sets: &[String]) -> Vec<Row> {
+fn results(expect: &ExpectOutcome, pool: &PoolSummary<'_>) -> Vec<Row> {
     let allowed = match (expect.misses_allowed, expect.seeds_ppm) {
         (_, 1_000_000) => String::new(),
         (0, ppm) => format!(" ({} required: with so few seeds, all)", percent(ppm)),
@@ -146,12 +146,13 @@ fn results(expect: &ExpectOutcome, pool: &PoolSummary<'_>, sets: &[String]) -> V
     rows.extend([
         Row::detail(format!("{INDENT}where:  {}", expect.place)),
         Row::detail(format!("{INDENT}seeds:  {}{more}", Vec::from_iter(seeds).join(", "))),
-        Row::new(has_seeds, format!("{INDENT}seed {}: {}", first.seed, first.measured)),
     ]);
+    let miss = expect.first_miss().filter(|it| it != measured);
+    rows.extend(miss.map(|it| Row::new(has_seeds, format!("{INDENT}{it}"))));
     if !expect.reason.is_empty() {
         rows.push(Row::main(format!("{INDENT}reason: {}", one_line(&expect.reason))));
     }
-    rows.push(Row::main(format!("{INDENT}replay: {}", pool.replay_command(first.seed, sets))));
+    rows.push(Row::main(format!("{INDENT}replay: {}", pool.replay_command(first.seed))));
     rows
 }
 

@@ -45,7 +45,7 @@ pub(super) fn gist(pool: &PoolSummary<'_>) -> Option<Row> {
 }
 
 /// The list that follows the figures.
-pub(super) fn rows(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<Row> {
+pub(super) fn rows(pool: &PoolSummary<'_>) -> Vec<Row> {
     let all = &pool.outcome.invariants;
     if all.is_empty() {
         return Vec::new();
@@ -75,7 +75,7 @@ pub(super) fn rows(pool: &PoolSummary<'_>, sets: &[String]) -> Vec<Row> {
         let lines = [
             format!("violated in {} of {seeds}", broken.fail),
             format!("seed {} at {}: {}", first.seed, nanos_text(first.at), first.text),
-            format!("replay: {}", pool.replay_command(first.seed, sets)),
+            format!("replay: {}", pool.replay_command(first.seed)),
         ];
         rows.extend(lines.iter().map(below).map(Row::main));
     }

@@ -56,8 +56,6 @@ pub struct Configured {
     pub sets: Vec<String>,
     /// What became of each key; `None` without files.
     pub account: Option<Account>,
-    /// The scenario file, without `sets`.
-    text: String,
 }
 
 impl ConfigFiles {
@@ -96,7 +94,7 @@ impl ConfigFiles {
         let changes = (!self.sources.is_empty()).then(|| Changes::to(text, file, sets)).flatten();
         let Some(mut changes) = changes else {
             let spec = source.parse()?;
-            return Ok(Configured { spec, sets: sets.to_vec(), account: None, text: text.into() });
+            return Ok(Configured { spec, sets: sets.to_vec(), account: None });
         };
         let mut account = self
             .translator()
@@ -108,7 +106,7 @@ impl ConfigFiles {
         let spec = Spec::read(super::Source { sets: &all, ..source }).map_err(|it| {
             it.into_errors(&|at, _| (at < changes.sets.len()).then(|| origin.clone()))
         })?;
-        Ok(Configured { spec, sets: all, account: Some(account), text: text.into() })
+        Ok(Configured { spec, sets: all, account: Some(account) })
     }
 
     fn translator(&self) -> &'static dyn Translator {

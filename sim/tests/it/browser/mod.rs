@@ -244,6 +244,50 @@ fn five_nodes() {
 }
 
 #[test]
+fn long_names_stay_distinct_and_a_shown_time_selects_its_change() {
+    let Some(mut browser) = Page::start() else { return };
+    let long = "ingester-zone-a-production-eu-west-";
+    let (page, _) = written("long-names", &in_memory(&FIVE.replace("host", long)));
+    browser.open(&page);
+    browser.eval(
+        "window.drawn = {}; const pen = CanvasRenderingContext2D.prototype, fill = pen.fillText;
+         pen.fillText = function (text, ...rest) { (drawn[this.canvas.id] ??= []).push(text); fill.call(this, text, ...rest); }; 0",
+    );
+    browser.look_into_the_run();
+    for (canvas, label) in
+        [("heat", "ingester…5"), ("spread", "ingester…2"), ("node", "ingester…3 down")]
+    {
+        let drawn = browser.eval(&format!("drawn.{canvas}")).to_string();
+        assert!(drawn.contains(label), "{canvas}: {drawn}");
+    }
+    let mut ask = |at: &str| {
+        let fields =
+            json!({ "observer": format!("{long}1"), "subject": format!("{long}3"), "at": at });
+        browser.eval(&format!(
+            "for (const [id, value] of Object.entries({fields})) document.getElementById(`why-${{id}}`).value = value"
+        ));
+        browser.click("why-ask");
+        browser
+            .eval("document.getElementById('why-answer').textContent")
+            .as_str()
+            .expect("text")
+            .to_owned()
+    };
+    let failure = ask("");
+    let (shown, _) =
+        failure.lines().find_map(|it| it.trim().split_once("  failed")).expect("a failure");
+    for typed in [shown, shown.trim_end_matches(" s"), "39s", "0m39s", "39,5", "40"] {
+        assert_eq!(ask(typed), failure, "{typed}");
+    }
+    for typed in ["soon", "-1", "41", "3 s later"] {
+        assert!(ask(typed).starts_with("Enter a time from 0 to 40 s"), "{typed}");
+    }
+    let words = ["why", ".", &format!("{long}1"), &format!("{long}3"), "--at", shown];
+    let said = crate::program::sim(page.parent().expect("a directory"), &words).stdout;
+    assert!(crate::program::text(&said).contains("failed   <- why?"));
+}
+
+#[test]
 fn a_zone_is_cut_off() {
     check("zone-cut", &from_library("zone-cut.toml"));
 }

@@ -40,6 +40,8 @@ fn tour(server: &Server, name: &str) {
         the_download_has_the_same_hash(page, &downloads);
     }
     a_link_has_the_same_hash(page);
+    a_link_opens_at_its_time_and_view(page);
+    an_answer_leaves_the_picture_in_place_and_goes_with_its_time(page);
     a_damaged_link_leaves_nothing_to_share(page);
     a_replaced_draft_can_be_restored(page);
     an_answer_spares_the_field_being_typed(page);
@@ -209,6 +211,50 @@ fn a_link_has_the_same_hash(page: &mut Page) {
     assert_eq!(page.hash(), hash);
     page.0.eval("location.hash = location.hash.slice(0, -12)");
     page.until("$('message').textContent.includes('damaged')");
+}
+
+fn a_link_opens_at_its_time_and_view(page: &mut Page) {
+    page.run("title = 'Two'\nnodes = 3\nservers = 1\nduration = '9s'\n[[datacenter]]\nname = 'a'\n[[datacenter]]\nname = 'b'\n");
+    for (id, value) in [("pool", "1"), ("observer", "2"), ("time", "3.5")] {
+        page.set(id, value);
+    }
+    page.click("share");
+    page.until("location.hash.includes('t=3.5')");
+    let link = page.string("location.href");
+    page.visit(&link);
+    page.shows("clock", "3.5000 s");
+    assert_eq!(
+        page.string("$('pool').value + $('observer').value + location.href"),
+        format!("12{link}")
+    );
+    page.visit(&link.replace("t=3.5&pool=1&view=3", "t=1e99&pool=x&view=77"));
+    page.shows("clock", "9.0000 s");
+    assert_eq!(page.string("$('pool').value + $('observer').value"), "0-1");
+}
+
+fn an_answer_leaves_the_picture_in_place_and_goes_with_its_time(page: &mut Page) {
+    page.run(
+        "title = 'Cut'\nnodes = 8\nduration = '30s'\nfault = [{ at = '1s', partition = 'host1' }]",
+    );
+    page.set("node", "0");
+    for (width, height) in [(1366, 658), (1100, 658), (390, 844)] {
+        let size =
+            json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
+        page.0.call("Emulation.setDeviceMetricsOverride", &size);
+        page.set("time", "20");
+        page.0.eval("scrollTo(0, 0)");
+        page.click("explain");
+        let seen = "['#cluster', '#why mark'].map(selector => {
+            const part = document.querySelector(selector), box = part.getClientRects()[0];
+            return document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2) === part;
+        }).concat(scrollY)";
+        assert_eq!(page.0.eval(seen), json!([true, true, 0]), "{width}");
+        page.set("time", "21");
+        page.shows("why", "failed   <- why?");
+        page.set("time", "2");
+        assert_eq!(page.0.eval("$('answer').hidden"), true);
+    }
+    page.0.call("Emulation.clearDeviceMetricsOverride", &json!({}));
 }
 
 fn a_damaged_link_leaves_nothing_to_share(page: &mut Page) {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use uwasa_sim_base::shell_word;
 use uwasa_sim_report::terminal::{Row, Text, Tone};
+use uwasa_sim_scenario::Command;
 
 use super::super::findings;
 use crate::study::sweep::page::PAGE;
@@ -111,7 +112,8 @@ fn files(tuning: &Tuning<'_>, out: &Path) -> Vec<Row> {
         rows.push(Row::main(format!("configuration: {agent} agent -config-file {}", path(AGENT))));
         rows.extend(configuration.file().0.lines().map(|it| Row::detail(format!("  {it}"))));
     }
-    let scenario = || Row::main(format!("scenario:      sim run {}", path(SCENARIO)));
+    let scenario =
+        || Row::main(format!("scenario:      {}", Command::new("run", &out.join(SCENARIO))));
     rows.extend(tuning.has_scenario().then(scenario));
     rows.extend([Row::main(format!("report:        {}", out.join(PAGE).display())), Row::blank()]);
     rows

@@ -1,7 +1,7 @@
 //! `report.html` of a comparison: on which side the expectations hold, their figures, and the figures that differ most.
 
 use uwasa_sim_base::counted;
-use uwasa_sim_report::{Page, ReportError};
+use uwasa_sim_report::{Page, ReportError, Rerun};
 
 use super::sides::{Compared, LETTERS};
 use crate::study::sweep::page::begin;
@@ -12,7 +12,7 @@ use crate::study::sweep::{Goal, Name};
 ///
 /// # Errors
 /// If a chart cannot be drawn.
-pub(crate) fn page(compared: &Compared) -> Result<String, ReportError> {
+pub(crate) fn page(compared: &Compared, rerun: &Rerun) -> Result<String, ReportError> {
     let title = format!("A and B over the same {}", counted(compared.seeds.len(), "seed"));
     let mut page = begin(&title, &compared.findings());
     for (letter, side) in LETTERS.iter().zip(&compared.sides) {
@@ -39,6 +39,7 @@ pub(crate) fn page(compared: &Compared) -> Result<String, ReportError> {
         });
     }
     figures(&mut page, compared);
+    rerun.section(&mut page, &[]);
     Ok(page.finish())
 }
 

@@ -6,6 +6,7 @@ use uwasa_sim_engine::results::metric_table::{
     SPLIT_NOTICED, Unit,
 };
 use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_report::Rerun;
 use uwasa_sim_report::plot::Shade;
 
 use super::figures::Figure;
@@ -35,6 +36,13 @@ pub(crate) struct Drawing {
 }
 
 impl Drawing {
+    /// Adds the flags that draw the same pictures.
+    pub(super) fn with_flags(&self, rerun: Rerun) -> Rerun {
+        let rerun = self.figures.iter().fold(rerun, |rerun, it| rerun.flag("--map", it));
+        let labels = self.labels.iter().map(|it| format!("{}={}", it.key, it.text));
+        labels.fold(rerun, |rerun, it| rerun.flag("--label", &it))
+    }
+
     /// What can be told before anything runs. The names of events, queries and zones are known only from the results.
     pub(crate) fn problems(&self, manifest: &Manifest) -> Vec<String> {
         let (axes, mut problems) = (&manifest.grid.0, Vec::new());

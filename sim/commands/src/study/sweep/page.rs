@@ -2,7 +2,7 @@
 
 use uwasa_sim_base::{count, counted};
 use uwasa_sim_report::plot::Shade;
-use uwasa_sim_report::{Page, ReportError};
+use uwasa_sim_report::{Page, ReportError, Rerun};
 
 use super::across::Lines;
 use super::charts::Picture;
@@ -37,6 +37,7 @@ pub(super) fn page(
     sweep: &Overview,
     maps: &[Map],
     pictures: &[Picture],
+    rerun: Option<&Rerun>,
 ) -> Result<String, ReportError> {
     let (points, seeds) = (counted(sweep.axes.len(), "point"), counted(sweep.seeds, "seed"));
     let title = format!("Sweep of {}: {points} with {seeds} each", sweep.scenario);
@@ -51,6 +52,7 @@ pub(super) fn page(
             &format!("A grid of more than {most} has no charts here: see table.csv."),
         );
         page.picture_files(&files);
+        rerun.iter().for_each(|it| it.section(&mut page, &[]));
         return Ok(page.finish());
     }
     let maps = maps.iter().filter(|it| it.problem().is_none());
@@ -84,6 +86,7 @@ pub(super) fn page(
         page.element("p class=\"legend\"", RESULTS);
     });
     page.picture_files(&files);
+    rerun.iter().for_each(|it| it.section(&mut page, &[]));
     Ok(page.finish())
 }
 

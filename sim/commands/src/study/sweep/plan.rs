@@ -8,7 +8,8 @@ use uwasa_sim_engine::run::memory::{Footprint, least_bytes};
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::runner::Weight;
 use uwasa_sim_engine::run::{Options, run};
-use uwasa_sim_scenario::{Message, Nanos, ScenarioErrors, Source, Spec};
+use uwasa_sim_report::Rerun;
+use uwasa_sim_scenario::{Command, Message, Nanos, ScenarioErrors, Source, Spec, one_line};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::grid::{Grid, Point, Shard};
@@ -66,6 +67,38 @@ pub struct Order {
     pub shard: Shard,
 }
 
+impl Order {
+    /// Tables and pictures show the values of the grid. If one of them is a gossip key, the whole sweep runs on stand-ins.
+    fn hide_keys_of_grid(&mut self, text: &str) {
+        let axes = self.grid.0.iter();
+        let of_grid =
+            axes.flat_map(|axis| axis.values.iter().map(|it| format!("{}={it}", axis.key)));
+        let all = Vec::from_iter(self.sets.iter().cloned().chain(of_grid));
+        let source = Source { text, file: &self.file, sets: &all };
+        if !(Source { sets: &all[self.sets.len()..], ..source }).has_key_in_sets() {
+            return;
+        }
+        self.sets = source.sets_with_stand_ins();
+        for value in self.grid.0.iter_mut().flat_map(|it| &mut it.values).rev() {
+            let set = self.sets.pop().unwrap_or_default();
+            *value = set.split_once('=').unwrap_or_default().1.into();
+        }
+    }
+
+    /// How to repeat the whole sweep. Its directory is one that no other sweep is likely to hold.
+    fn rerun(&self, text: &str, manifest: &Manifest) -> Rerun {
+        let Manifest { scenario, scenario_hash, seeds, .. } = manifest;
+        Rerun::new([Source { text, file: &self.file, sets: &self.sets }], seeds, |[source]| {
+            let command = self.grid.0.iter().fold(Command::of("sweep", source), |command, axis| {
+                let sets = axis.values.iter().map(|it| one_line(&format!("value={it}")));
+                let values = Vec::from_iter(sets.map(|it| it.replacen("value=", "", 1)));
+                command.flag("--grid", format!("{}={}", axis.key, values.join(",")))
+            });
+            command.seeds(seeds).flag("--out", format!("sweeps/{scenario}-{scenario_hash:.8}"))
+        })
+    }
+}
+
 /// A checked sweep.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -90,7 +123,8 @@ pub struct PlanSource {
     pub(super) plugin: Option<&'static dyn Plugin>,
 }
 
-/// Says which sweep a folder holds. Two folders hold parts of one sweep exactly if all but `shard` and `version` is equal.
+/// Says which sweep a folder holds. Two folders hold parts of one sweep exactly if all but `shard`, `version` and
+/// `rerun` is equal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Version of the files.
@@ -111,6 +145,9 @@ pub struct Manifest {
     pub shard: Shard,
     /// Units of all parts together.
     pub units: usize,
+    /// For the page, which `sim merge` writes without the scenario. The sweeps of releases up to 0.1.7 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rerun: Option<Rerun>,
 }
 
 impl Manifest {
@@ -163,7 +200,7 @@ impl Plan {
     ///
     /// # Errors
     /// Every problem of the order and of every point, ready to print.
-    pub fn new(program: &Program, order: Order) -> Result<Self, Vec<String>> {
+    pub fn new(program: &Program, mut order: Order) -> Result<Self, Vec<String>> {
         let mut problems = Vec::new();
         if let Some(key) = order.grid.key_twice() {
             problems.push(format!("--grid {key}: given twice: give all values to one --grid"));
@@ -174,6 +211,7 @@ impl Plan {
             .library
             .read(&order.file)
             .map_err(|errors| [problems.clone(), errors.messages].concat())?;
+        order.hide_keys_of_grid(&text);
         let mut checked = Checked::default();
         for index in 0..points {
             if !problems.is_empty() {
@@ -201,7 +239,7 @@ impl Plan {
             return Err(problems);
         }
         let seeds = order.seeds.clone().unwrap_or_else(|| checked.seeds.clone());
-        let manifest = Manifest {
+        let mut manifest = Manifest {
             schema: SCHEMA,
             version: env!("CARGO_PKG_VERSION").into(),
             behaviour: behaviour(program.plugin.filter(|_| checked.has_servers)),
@@ -211,7 +249,9 @@ impl Plan {
             seeds,
             shard: order.shard,
             units,
+            rerun: None,
         };
+        manifest.rerun = Some(order.rerun(&text, &manifest));
         let Checked { largest, sizes, .. } = checked;
         Ok(Self {
             source: PlanSource {

@@ -163,7 +163,9 @@ impl Store {
         }
         let is_whole = tables.is_whole();
         if is_whole {
-            let page = page(&tables.overview, &tables.maps, &pictures).map_err(undrawn)?;
+            let rerun = self.manifest.rerun.clone().map(|it| drawing.with_flags(it));
+            let page =
+                page(&tables.overview, &tables.maps, &pictures, rerun.as_ref()).map_err(undrawn)?;
             files.push((PAGE.into(), page.into_bytes()));
         }
         for (name, bytes) in files {

@@ -28,6 +28,14 @@ impl FromStr for Vary {
                     .into());
             }
             let key = known(&key).map_or(key, |it| it.key.into());
+            let sets = Vec::from_iter(values.iter().map(|it| format!("{key}={it}")));
+            if (uwasa_sim_scenario::Source { text: "", file: "".as_ref(), sets: &sets })
+                .has_key_in_sets()
+            {
+                return Err(
+                    "has a gossip key, which the report would show: give the key with --set".into(),
+                );
+            }
             return Ok(Self(vec![Axis { key, values }]));
         }
         let axis = |name: &str| {

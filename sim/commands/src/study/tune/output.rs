@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value as Json, json};
 use uwasa_sim_base::folder;
-use uwasa_sim_report::ReportError;
+use uwasa_sim_report::{ReportError, Rerun};
 
 use super::answer::Tuning;
 use super::page::page;
@@ -44,10 +44,14 @@ impl Tuning<'_> {
 ///
 /// # Errors
 /// If one cannot be drawn or written.
-pub(crate) fn write(tuning: &Tuning<'_>, out: &Path) -> Result<Vec<PathBuf>, ReportError> {
+pub(crate) fn write(
+    tuning: &Tuning<'_>,
+    rerun: &Rerun,
+    out: &Path,
+) -> Result<Vec<PathBuf>, ReportError> {
     let mut files = Vec::from_iter(tuning.configuration().map(|it| (AGENT, it.file().0 + "\n")));
     files.extend(tuning.has_scenario().then(|| (SCENARIO, scenario(tuning))));
-    files.extend([(DOCUMENT, format!("{:#}\n", document(tuning))), (PAGE, page(tuning)?)]);
+    files.extend([(DOCUMENT, format!("{:#}\n", document(tuning))), (PAGE, page(tuning, rerun)?)]);
     let files = Vec::from_iter(files.into_iter().map(|(name, it)| (name.into(), it.into_bytes())));
     let is_reused = out.join(DOCUMENT).exists() && foreign(out).is_empty();
     Ok(folder::exchange(out, &files, &|name| is_reused && OPTIONAL.contains(&name))?)

@@ -1,13 +1,13 @@
 //! `report.html` of a search. Its first screen says whether the goals can be met, with which configuration, and at what price.
 
 use uwasa_sim_base::counted;
-use uwasa_sim_report::{Page, ReportError};
+use uwasa_sim_report::{Page, ReportError, Rerun};
 
 use super::answer::{Standing, Tuning};
 use crate::study::sweep::plots::{Chart, STYLE};
 use crate::study::sweep::{Goal, cell};
 
-pub(super) fn page(tuning: &Tuning<'_>) -> Result<String, ReportError> {
+pub(super) fn page(tuning: &Tuning<'_>, rerun: &Rerun) -> Result<String, ReportError> {
     let title = format!("Settings for: {}", tuning.question.subject.spec.root().title);
     let mut page = Page::new(&title, STYLE);
     page.element("h1", &title);
@@ -29,6 +29,7 @@ pub(super) fn page(tuning: &Tuning<'_>) -> Result<String, ReportError> {
     page.element("p class=\"lead\"", &format!("{}. {}", tuning.effort(), tuning.remarks.join(" ")));
     tables(&mut page, tuning);
     candidates(&mut page, tuning);
+    rerun.section(&mut page, &[]);
     Ok(page.finish())
 }
 

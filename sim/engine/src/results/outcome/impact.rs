@@ -58,7 +58,7 @@ impl ZoneFigures {
 
 /// `host7 (zone a)`, or `host7` in a scenario without regions.
 pub fn host_in_zone(scenario: &Scenario, host: NodeIndex) -> String {
-    let (name, regions) = (named(scenario.node_name(host)), &scenario.network.regions);
+    let (name, regions) = (scenario.node_label(host), &scenario.network.regions);
     match scenario.nodes.get(host as usize).filter(|_| regions.len() > 1) {
         Some(node) => format!("{name} (zone {})", named(&regions[usize::from(node.region)])),
         None => name,
