@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::collections::CollectTree as _;
 
+/// The tag that each process of an embedded member draws anew, if it announces its restarts.
+pub const BOOT_TAG: &str = "_boot";
+
 /// A member's tags, sorted by name. Names are unique, and values may be empty.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]
 pub struct Tags(BTreeMap<Box<str>, Box<str>>);

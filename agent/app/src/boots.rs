@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::event::Event;
+pub use uwasa_core::tags::BOOT_TAG as TAG;
 
-pub const TAG: &str = "_boot";
+use crate::event::Event;
 
 /// The value of the tag.
 #[must_use]

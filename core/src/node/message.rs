@@ -223,7 +223,7 @@ impl Node {
             for member in &event.members {
                 let name = env.pool.name(member.node);
                 env.strangers.forget(name);
-                sender.reroute(name, event.kind == MemberEventKind::Join, env);
+                sender.on_member_event(name, event.kind == MemberEventKind::Join, env);
             }
         });
     }

@@ -16,12 +16,14 @@ use crate::pool::{Pool, ProfileId};
 use crate::rng::Rng;
 use crate::stats::{Stats, bump_by};
 use crate::swim::Swim;
+use crate::tags::BOOT_TAG;
 use crate::time::Instant;
 use crate::trace::MemberStatus;
 use crate::wire::frames::{FRAME_OVERHEAD_MAX, Frame, Framing};
 use crate::wire::packet::PacketRules;
 use crate::wire::stream::encode_stream;
 use crate::wire::swim::{encode_ack, encode_user_header};
+use crate::wire::tags;
 
 /// The largest payload.
 pub const MESSAGE_BYTES_MAX: usize = 4 << 20;
@@ -104,6 +106,12 @@ impl<'a> Env<'a> {
 
     pub(super) fn route_to(&self, name: &str) -> Option<Route> {
         Route::to(name, self.swim, self.pool, Some(self.strangers))
+    }
+
+    /// The tag that tells the processes of a listed member apart, if it has one.
+    pub(super) fn boot_of(&self, name: &str) -> Option<Box<str>> {
+        let profile = self.pool.profile(self.route_to(name)?.profile?);
+        tags::decode(&profile.meta).get(BOOT_TAG).map(Box::from)
     }
 
     /// How long a member keeps a connection while others wait for one. A healthy member answers within this time.

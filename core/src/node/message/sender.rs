@@ -52,6 +52,8 @@ struct Peer {
     stage: Stage,
     /// The address that the rest of this state is about.
     addr: SocketAddr,
+    /// The process that it is about, if the member announces its restarts.
+    boot: Option<Box<str>>,
     /// The attempts that have failed since the member last took a message.
     failures: u32,
     /// Only the messages below this number may be given up. They were waiting when the second of those attempts began, or the only
@@ -103,9 +105,9 @@ impl Sender {
         payload: Bytes,
         env: &mut Env<'_>,
     ) {
-        self.reroute(to, false, env);
+        self.follow_address(to, env);
         let name = self.peers.get_key_value(to).map_or_else(|| to.into(), |it| Arc::clone(it.0));
-        let new = || Peer::new(addr, Queue::default());
+        let new = || Peer::new(addr, env.boot_of(to), Queue::default());
         let peer = self.peers.entry(Arc::clone(&name)).or_insert_with(new);
         peer.queue.lanes[lane].push(Item { number: self.next, payload });
         self.next += 1;
@@ -119,24 +121,45 @@ impl Sender {
         }
     }
 
-    /// Begins anew if the member has another address, or `is_back` after an absence and has no working connection.
-    pub(super) fn reroute(&mut self, to: &str, is_back: bool, env: &mut Env<'_>) {
-        let Some((name, peer)) = self.peers.get_key_value(to) else { return };
-        let route = env.route_to(to);
-        let has_moved = route.is_none_or(|it| it.addr != peer.addr);
-        let is_working = matches!(peer.stage, Stage::Connected(id) if !self.slots.connections[&id].is_silent(env));
-        if !has_moved && (!is_back || is_working) {
+    /// Earlier attempts and connections say nothing about a member that `has_joined` again, or that has a new process.
+    pub(super) fn on_member_event(&mut self, to: &str, has_joined: bool, env: &mut Env<'_>) {
+        self.follow_address(to, env);
+        let Some(peer) = self.peers.get_mut(to) else { return };
+        let boot = env.boot_of(to);
+        if !has_joined && boot == peer.boot {
             return;
         }
-        let name = Arc::clone(name);
-        let Some(Peer { queue, stage, .. }) = self.peers.remove(to) else { return };
+        // A new process can be faster than the gossip about it. To reset a connection that it is using would repeat messages.
+        if let Stage::Connected(id) = peer.stage
+            && let Some(connection) = self.slots.connections.get_mut(&id)
+            && !connection.is_idle
+            && !connection.is_silent(env)
+        {
+            (peer.boot, peer.failures, peer.was_silent) = (boot, 0, false);
+            connection.may_be_stale = true;
+            env.wake_by(connection.timeout(env).0);
+        } else {
+            self.begin_anew(to, env);
+        }
+    }
+
+    fn follow_address(&mut self, to: &str, env: &mut Env<'_>) {
+        let has_moved = |peer: &Peer| env.route_to(to).is_none_or(|it| it.addr != peer.addr);
+        if self.peers.get(to).is_some_and(has_moved) {
+            self.begin_anew(to, env);
+        }
+    }
+
+    /// Forgets all about a member but its messages. Those are given up if it has no address any more.
+    fn begin_anew(&mut self, to: &str, env: &mut Env<'_>) {
+        let Some((name, Peer { queue, stage, .. })) = self.peers.remove_entry(to) else { return };
         match stage {
             Stage::Waiting(ticket) => self.slots.leave_line(ticket),
             Stage::Connected(id) => drop(self.slots.close(id, env)),
             Stage::Idle | Stage::Resting(_) => {}
         }
-        if let Some(route) = route {
-            self.peers.insert(Arc::clone(&name), Peer::new(route.addr, queue));
+        if let Some(route) = env.route_to(to) {
+            self.peers.insert(Arc::clone(&name), Peer::new(route.addr, env.boot_of(to), queue));
             self.resume(&name, Duration::ZERO, env);
         } else {
             note_given_up(to, queue.len_below(u64::MAX), None, env.out);
@@ -235,6 +258,7 @@ impl Sender {
         match ending {
             Ending::Yielded => peer.was_silent |= connection.is_silent(env),
             Ending::Busy => (peer.is_busy, peer.failures, pause) = (true, 0, BUSY_PAUSE),
+            Ending::Stale => {}
             Ending::Failed(_) if !peer.queue.needs_connection() => {}
             // The receiver may close a connection that looks idle to it, and so does its restart. Only a new dial tells more.
             Ending::Failed(JoinFailure::Closed | JoinFailure::Stream(StreamFailure::Reset))
@@ -246,9 +270,9 @@ impl Sender {
 
     pub(super) fn on_timer(&mut self, env: &mut Env<'_>) {
         for id in Vec::from_iter(self.slots.connections.keys().copied()) {
-            if env.is_due(self.slots.connections[&id].heard_at + env.config.tcp_timeout) {
-                // This is also the end of an idle connection, for which nothing counts as failed.
-                self.end(id, Ending::Failed(JoinFailure::TimedOut), env);
+            let (at, ending) = self.slots.connections[&id].timeout(env);
+            if env.is_due(at) {
+                self.end(id, ending, env);
             } else {
                 self.pump(id, env);
             }
@@ -281,11 +305,12 @@ impl Sender {
 }
 
 impl Peer {
-    const fn new(addr: SocketAddr, queue: Queue) -> Self {
+    const fn new(addr: SocketAddr, boot: Option<Box<str>>, queue: Queue) -> Self {
         Self {
             queue,
             stage: Stage::Idle,
             addr,
+            boot,
             failures: 0,
             tried_below: 0,
             was_silent: false,

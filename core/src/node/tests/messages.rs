@@ -4,6 +4,7 @@ use super::*;
 use crate::command::JoinFailure;
 use crate::internal::{self, RECEIVER_ROOM};
 use crate::msg::swim::Ack;
+use crate::tags::BOOT_TAG;
 use crate::wire::frames::{Grant, Welcome, cost};
 use crate::wire::swim::encode_ack;
 
@@ -31,6 +32,15 @@ impl Wire {
         let mut cx = Cx { now: self.now, pool: &mut self.pool, out: &mut self.out };
         internal::send_message(node, to, vec![0; len].into(), &mut cx);
         self.drain(from);
+    }
+
+    /// Node 0 learns by gossip of the only tag that node 1 has now.
+    fn announce(&mut self, name: &str, value: &str) {
+        let updates = self.times_heard(0, MemberEventKind::Update, 1);
+        self.command(1, Command::SetTags([(name, value)].into_iter().collect()));
+        while self.times_heard(0, MemberEventKind::Update, 1) == updates {
+            self.run(MILLI);
+        }
     }
 
     /// Node 0 gets an empty message from a member that it does not list.
@@ -224,6 +234,50 @@ fn a_member_that_has_refused_once_does_not_wait_behind_dead_ones() {
     assert_eq!(wire.messages, []);
     wire.run(700 * MILLI);
     assert_eq!(wire.lengths(), [2_000]);
+}
+
+#[test]
+fn a_restart_ends_the_pause_after_refused_attempts_and_another_change_of_tags_does_not() {
+    for (tag, arrived) in [(BOOT_TAG, 1), ("role", 0)] {
+        let mut wire = Wire::with_members(2);
+        let process = wire.nodes[1].take();
+        wire.send(0, "n1", 2_000);
+        // The third attempt has failed, and the fourth follows after 4.4 s.
+        wire.run(2_000 * MILLI);
+        wire.nodes[1] = process;
+        wire.announce(tag, "2");
+        wire.run(10 * MILLI);
+        assert_eq!(wire.messages.len(), arrived, "{tag}");
+    }
+}
+
+#[test]
+fn a_restart_ends_a_connection_that_leads_nowhere() {
+    for (unconfirmed, wait) in [(0, 10), (1, 1_010)] {
+        let mut wire = Wire::with_members(2);
+        wire.announce(BOOT_TAG, "1");
+        wire.send(0, "n1", 2_000);
+        wire.run(2_000 * MILLI);
+        // The host's firewall drops the packets of the connections that it has had before.
+        wire.peers.clear();
+        (0..unconfirmed).for_each(|_| wire.send(0, "n1", 2_000));
+        wire.announce(BOOT_TAG, "2");
+        wire.send(0, "n1", 2_000);
+        wire.run(wait * MILLI);
+        assert_eq!(wire.messages.len(), 2 + unconfirmed);
+        assert!(!wire.notes.iter().any(|it| matches!(it, Note::MessagesDelayed { .. })));
+    }
+}
+
+#[test]
+fn the_news_of_a_restart_spares_a_connection_that_the_new_process_is_using() {
+    let mut wire = Wire::with_members(2);
+    wire.stream_delay = 100 * MILLISECOND;
+    wire.send(0, "n1", 2_000);
+    wire.run(350 * MILLI);
+    wire.announce(BOOT_TAG, "2");
+    wire.run(3_000 * MILLI);
+    assert_eq!((wire.messages.len(), wire.connections(0)), (1, 1));
 }
 
 #[test]

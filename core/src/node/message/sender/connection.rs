@@ -38,6 +38,8 @@ pub(super) enum Ending {
     Failed(JoinFailure),
     /// The receiver has too many connections.
     Busy,
+    /// It probably leads to an earlier process of the receiver.
+    Stale,
 }
 
 #[derive(Debug)]
@@ -50,11 +52,21 @@ pub(super) struct Connection {
     pub(super) heard_at: Instant,
     /// It is open, and the receiver has taken all messages.
     pub(super) is_idle: bool,
+    /// The receiver has restarted or joined again, and has sent nothing on this connection since.
+    pub(super) may_be_stale: bool,
 }
 
 impl Connection {
     pub(super) const fn new(to: Arc<str>, pool: Pool, now: Instant) -> Self {
-        Self { to, pool, phase: Phase::Dialing, opened_at: now, heard_at: now, is_idle: false }
+        Self {
+            to,
+            pool,
+            phase: Phase::Dialing,
+            opened_at: now,
+            heard_at: now,
+            is_idle: false,
+            may_be_stale: false,
+        }
     }
 
     pub(super) const fn outflow(&self) -> Option<&Outflow> {
@@ -69,6 +81,16 @@ impl Connection {
     /// Whether a healthy receiver would have answered by now.
     pub(super) fn is_silent(&self, env: &Env<'_>) -> bool {
         !self.is_idle && self.heard_at + env.turn_time() <= env.now
+    }
+
+    /// When and why it ends, unless the receiver shows before then that it is there.
+    pub(super) fn timeout(&self, env: &Env<'_>) -> (Instant, Ending) {
+        if self.may_be_stale {
+            (self.heard_at + env.turn_time(), Ending::Stale)
+        } else {
+            // This is also the end of an idle connection, for which nothing counts as failed.
+            (self.heard_at + env.config.tcp_timeout, Ending::Failed(JoinFailure::TimedOut))
+        }
     }
 
     /// A turn lasts until the first message is taken, unless the receiver is busy, so that each turn achieves something.
@@ -107,7 +129,7 @@ impl Connection {
         queue: &mut Queue,
         env: &mut Env<'_>,
     ) -> Option<Ending> {
-        self.heard_at = env.now;
+        (self.heard_at, self.may_be_stale) = (env.now, false);
         match (event, &mut self.phase) {
             (StreamInput::Connected, Phase::Dialing) => {
                 env.send_greeting(id, &self.to);
