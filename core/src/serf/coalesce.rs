@@ -6,7 +6,7 @@
 
 use core::mem;
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -22,11 +22,15 @@ const USER_EVENTS_MAX: usize = 4_096;
 
 /// Collects member events: of each member only the newest counts, and only if it is news.
 ///
-/// Unlike in Serf an event is forgotten once delivered; Serf repeats an update at every later flush.
+/// Unlike in Serf, an update does not replace a join, and an event is forgotten once delivered. Serf repeats an update at every
+/// later flush.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct MemberCoalescer {
     window: Window,
     pending: BTreeMap<NodeId, (MemberEventKind, EventMember)>,
+    /// The members whose pending update follows a join in this window.
+    #[serde(default)]
+    joined: BTreeSet<NodeId>,
     /// What was delivered last about each member, by its number. A reaped member stays: if it comes back only to be
     /// reaped within one window, there is nothing to tell. One byte for each name, of which there are at most as many
     /// as the pool takes.
@@ -37,14 +41,19 @@ impl MemberCoalescer {
     /// A coalescer with these periods, the longest and the quiet time; `None`, deliver at once, if one is zero.
     pub(crate) fn new(quantum: Duration, quiescent: Duration) -> Option<Self> {
         let window = Window::new(quantum, quiescent)?;
-        Some(Self { window, pending: BTreeMap::new(), last: Vec::new() })
+        Some(Self { window, pending: BTreeMap::new(), joined: BTreeSet::new(), last: Vec::new() })
     }
 
     /// Takes an event.
     pub(crate) fn push(&mut self, event: &MemberEvent, now: Instant) {
         self.window.extend(now);
         for member in &event.members {
-            self.pending.insert(member.node, (event.kind, *member));
+            let replaced = self.pending.insert(member.node, (event.kind, *member));
+            if event.kind != MemberEventKind::Update {
+                self.joined.remove(&member.node);
+            } else if matches!(replaced, Some((MemberEventKind::Join, _))) {
+                self.joined.insert(member.node);
+            }
         }
     }
 
@@ -63,9 +72,12 @@ impl MemberCoalescer {
         self.window.close();
         let mut kinds: BTreeMap<MemberEventKind, SmallVec<[EventMember; 1]>> = BTreeMap::new();
         for (node, (kind, member)) in mem::take(&mut self.pending) {
-            let is_news = self.deliver(node, kind) != Some(kind);
-            if is_news || kind == MemberEventKind::Update {
-                kinds.entry(kind).or_default().push(member);
+            let join = self.joined.remove(&node).then_some(MemberEventKind::Join);
+            for kind in join.into_iter().chain([kind]) {
+                let is_news = self.deliver(node, kind) != Some(kind);
+                if is_news || kind == MemberEventKind::Update {
+                    kinds.entry(kind).or_default().push(member);
+                }
             }
         }
         let events = kinds.into_iter().map(|(kind, members)| MemberEvent { kind, members });

@@ -65,8 +65,9 @@ fn kind_of(text: &str) -> MemberEventKind {
     KINDS.iter().find(|(_, known)| *known == text).expect("a kind").0
 }
 
-/// Replays the recorded batches. The one difference: the library repeats an update at every later flush until another
-/// event of that member comes. So a recorded update of a member without an event in that batch must not come here.
+/// Replays the recorded batches, with two differences. The library repeats an update at every later flush until another
+/// event of that member comes, so a recorded update of a member without an event in that batch must not come here. The library also
+/// loses a join that an update follows.
 #[test]
 fn recorded_member_events() {
     let vectors = serf_vectors();
@@ -104,6 +105,12 @@ fn recorded_member_events() {
                     repeated += before - who.len();
                 }
                 who.sort_unstable();
+                let has_joined =
+                    |name: &&String| inputs.contains(&("member-join".into(), (*name).clone()));
+                let joined = Vec::from_iter(who.iter().filter(has_joined).cloned());
+                if kind == MemberEventKind::Update && !joined.is_empty() {
+                    expected.push((MemberEventKind::Join, joined));
+                }
                 if !who.is_empty() {
                     expected.push((kind, who));
                 }
@@ -113,6 +120,30 @@ fn recorded_member_events() {
         }
     }
     assert!(repeated > 0, "the recorded cases show the repetition");
+}
+
+#[test]
+fn a_change_of_tags_does_not_replace_a_join() {
+    use MemberEventKind::{Failed, Join, Leave, Update};
+    // The events of an earlier window, those of this one, and what this one delivers.
+    let table: [[&[MemberEventKind]; 3]; 7] = [
+        [&[], &[Join, Update], &[Join, Update]],
+        [&[], &[Join, Update, Update], &[Join, Update]],
+        [&[Failed], &[Join, Update], &[Join, Update]],
+        [&[], &[Join, Update, Leave], &[Leave]],
+        [&[Join], &[Failed, Join, Update], &[Update]],
+        [&[Join, Update], &[Update], &[Update]],
+        [&[Join, Update, Failed], &[Update], &[Update]],
+    ];
+    for [earlier, pushed, delivered] in table {
+        let mut coalescer = members();
+        let mut window = |kinds: &[MemberEventKind]| {
+            kinds.iter().for_each(|it| coalescer.push(&member_event(*it, 0), Instant::ZERO));
+            Vec::from_iter(names_of(&coalescer.flush(), &["a"]).into_iter().map(|it| it.0))
+        };
+        window(earlier);
+        assert_eq!(window(pushed), delivered, "{pushed:?} after {earlier:?}");
+    }
 }
 
 fn user_of(recorded: &Value) -> UserEvent {

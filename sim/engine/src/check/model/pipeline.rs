@@ -88,7 +88,7 @@ impl Window {
 pub(super) struct Pipeline {
     is_warm: bool,
     windows: [Window; 2],
-    members: BTreeMap<NodeId, Told>,
+    members: BTreeMap<NodeId, Vec<Told>>,
     /// The last event that the coalescer has emitted about each member.
     emitted: BTreeMap<NodeId, MemberEventKind>,
     events: Vec<UserEvent>,
@@ -178,15 +178,21 @@ impl Process {
             }
             MemberEventKind::Update | MemberEventKind::Reap => {}
         }
-        let told = Told::Member(kind, row.status.expect("it has a record"), row.profile.clone());
+        let tell =
+            |kind| Told::Member(kind, row.status.expect("it has a record"), row.profile.clone());
         if pipeline.windows[0].extend(
             step.config.coalesce_period,
             step.config.quiescent_period,
             step.now,
         )? {
-            pipeline.members.insert(id, told);
+            // A join stays before an update, and shows what the update does.
+            let held = pipeline.members.entry(id).or_default();
+            let is_join = |it: &Told| matches!(it, Told::Member(MemberEventKind::Join, ..));
+            let join = (kind == MemberEventKind::Update && held.iter().any(is_join))
+                .then(|| tell(MemberEventKind::Join));
+            *held = join.into_iter().chain([tell(kind)]).collect();
         } else {
-            step.told.push(told);
+            step.told.push(tell(kind));
         }
         Ok(())
     }
@@ -239,8 +245,8 @@ impl Process {
     pub(super) fn flush_coalescers(&mut self, step: &mut Step<'_>) {
         let pipeline = &mut self.pipeline;
         if pipeline.windows[0].flush(step.now) {
-            for (id, told) in std::mem::take(&mut pipeline.members) {
-                let Told::Member(kind, ..) = told else { continue };
+            for told in std::mem::take(&mut pipeline.members).into_values().flatten() {
+                let Told::Member(kind, _, Profile { node: id, .. }) = told else { continue };
                 if pipeline.emitted.insert(id, kind) != Some(kind)
                     || kind == MemberEventKind::Update
                 {
