@@ -80,7 +80,7 @@ impl Node {
             Some(MessageType::IndirectPing) => swim::decode_indirect_ping(body)
                 .map(|request| self.on_indirect_ping(from, &request, turn)),
             Some(MessageType::Ack) => {
-                swim::decode_ack(body).map(|ack| self.on_ack(ack.seq_no, ack.payload, turn))
+                swim::decode_ack(body).map(|ack| self.on_ack(from, ack.seq_no, ack.payload, turn))
             }
             Some(MessageType::Nack) => swim::decode_nack(body).map(|nack| {
                 let (swim, mut cx) = self.swim(turn);
@@ -116,12 +116,19 @@ impl Node {
         }
     }
 
-    fn on_ack(&mut self, seq_no: u32, payload: Option<&[u8]>, turn: &mut Turn<'_>) {
+    fn on_ack(
+        &mut self,
+        from: SocketAddr,
+        seq_no: u32,
+        payload: Option<&[u8]>,
+        turn: &mut Turn<'_>,
+    ) {
         if let Some(node) = super::paths::tested_member(seq_no) {
             return turn.out.note(|| Note::PathAcked { node });
         }
+        let has_burst = self.serf.outgoing.has_burst(self.now);
         let (swim, mut cx) = self.swim(turn);
-        let Some((node, rtt)) = swim.on_ack(seq_no, &mut cx) else { return };
+        let Some((node, rtt)) = swim.on_ack(from, seq_no, has_burst, &mut cx) else { return };
         if let Some(coordinates) = &mut self.serf.coordinates {
             let payload = payload.unwrap_or_default();
             coordinates.on_ping_complete(node, rtt, payload, &mut self.rng, &mut self.stats);

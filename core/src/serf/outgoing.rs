@@ -40,13 +40,22 @@ pub(crate) struct Outgoing {
     pushed: u64,
     #[serde(default)]
     pub(crate) shares: Shares,
+    /// Until then, the node counts as having queued a burst of user events or queries.
+    #[serde(default)]
+    pub(super) burst_until: Instant,
     /// Boxed: mostly empty, and what a node touches for every packet is better kept together.
     queues: Box<[BroadcastQueue<Bytes>; 3]>,
 }
 
 impl Default for Outgoing {
     fn default() -> Self {
-        Self { empty: true, pushed: 0, shares: Shares::default(), queues: Default::default() }
+        Self {
+            empty: true,
+            pushed: 0,
+            shares: Shares::default(),
+            burst_until: Instant::ZERO,
+            queues: Default::default(),
+        }
     }
 }
 
@@ -157,10 +166,14 @@ impl Outgoing {
         config: &Config,
     ) -> u32 {
         let repeats = kind != QueueKind::Intent
-            && swim.sees_loss(now)
+            && swim.sees_loss(now, self.has_burst(now))
             && self.len(kind) <= REPEATED_MAX
             && config.rules().eager_gossip;
         Self::transmit_limit(swim, config).saturating_mul(1 + u32::from(repeats))
+    }
+
+    pub(crate) fn has_burst(&self, now: Instant) -> bool {
+        now < self.burst_until
     }
 
     /// Whether a queue can send anything, if only the first `early` transmissions are free.

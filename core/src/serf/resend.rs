@@ -26,6 +26,8 @@ const KEPT_INTERVALS: u64 = 10;
 /// Only the newest messages are kept, up to this number and this total length. Gossip needs about ten seconds to send as much.
 const KEPT_MAX: usize = 256;
 const KEPT_BYTES_MAX: usize = 32 * 1_024;
+/// Recent messages of a greater total length are a burst. One user event of the default size limit is none.
+const BURST_BYTES: usize = 700;
 
 /// The user events and queries that this node has queued lately, both its own and those that it forwards.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -60,6 +62,7 @@ impl Serf {
     ) -> Option<Ticket> {
         let ticket = self.outgoing.push(kind, message.clone(), swim, cx)?;
         if cx.config.rules().ring_gossip {
+            self.expire_recent(cx);
             let messages = &mut self.recent.messages;
             messages.push_back(Queued { at: cx.now, ticket, message });
             let mut bytes = 0;
@@ -69,6 +72,9 @@ impl Serf {
             });
             let dropped = messages.len() - kept.count();
             messages.drain(..dropped);
+            if bytes > BURST_BYTES {
+                self.outgoing.burst_until = cx.now.plus_nanos(age_max(cx));
+            }
         }
         Some(ticket)
     }
@@ -80,9 +86,8 @@ impl Serf {
 
     /// Forgets the messages that are too old to be sent again.
     pub(crate) fn expire_recent(&mut self, cx: &SwimCx<'_>) {
-        let age_max = duration_nanos(cx.config.probe_interval).saturating_mul(KEPT_INTERVALS);
         let messages = &mut self.recent.messages;
-        match messages.iter().position(|it| cx.now.nanos_since(it.at) <= age_max) {
+        match messages.iter().position(|it| cx.now.nanos_since(it.at) <= age_max(cx)) {
             Some(expired) => drop(messages.drain(..expired)),
             None => *messages = VecDeque::new(),
         }
@@ -109,6 +114,10 @@ impl Serf {
             }
         }
     }
+}
+
+fn age_max(cx: &SwimCx<'_>) -> u64 {
+    duration_nanos(cx.config.probe_interval).saturating_mul(KEPT_INTERVALS)
 }
 
 /// The copy of a query that is sent `age` nanoseconds after the original, with the rest of its timeout.

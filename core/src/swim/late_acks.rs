@@ -45,12 +45,12 @@ impl LateAcks {
         }
     }
 
-    /// An ack has arrived that does not belong to the running probe.
-    pub(super) fn on_ack(&mut self, seq_no: u32, cx: &SwimCx<'_>) {
-        if let Some(index) = self.ended.iter().position(|it| it.1 == seq_no) {
-            let Sent(at, _) = self.ended.remove(index);
-            self.measure(cx.now.nanos_since(at), cx);
-        }
+    /// An ack has arrived that does not belong to the running probe. Returns whether it belongs to one that has ended.
+    pub(super) fn on_ack(&mut self, seq_no: u32, cx: &SwimCx<'_>) -> bool {
+        let Some(index) = self.ended.iter().position(|it| it.1 == seq_no) else { return false };
+        let Sent(at, _) = self.ended.remove(index);
+        self.measure(cx.now.nanos_since(at), cx);
+        true
     }
 
     /// A probe was answered after `rtt` nanoseconds.

@@ -6,6 +6,7 @@ mod awareness;
 mod fact;
 mod gossip;
 mod late_acks;
+mod loss;
 mod merge;
 mod pending_address;
 mod precedence;
@@ -81,6 +82,8 @@ pub(crate) struct Swim {
     gossip_phase: u64,
     spread: spread::Spread,
     #[serde(default)]
+    loss: loss::Loss,
+    #[serde(default)]
     returns: returns::Returns,
     #[serde(default)]
     reach: reach::Reach,
@@ -135,6 +138,7 @@ impl Swim {
             reach: reach::Reach::default(),
             late_acks: late_acks::LateAcks::default(),
             spread: spread::Spread::default(),
+            loss: loss::Loss::default(),
             push_pull_staggered,
         };
         swim.start_timers(cx);

@@ -3,6 +3,8 @@
 //! docs/protocol.md, "Probe"; SWIM 2002, section 3; Lifeguard, LHA-Probe. The health score scales the window, and the
 //! rest of the period only if it is set so.
 
+use core::net::SocketAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::config::Mutant;
@@ -258,8 +260,14 @@ impl Swim {
     }
 
     /// An ack datagram arrived: for the running probe, or for one relayed for somebody else. Returns whom it came from
-    /// and the round-trip time in nanoseconds if it answers a direct ping in time.
-    pub(crate) fn on_ack(&mut self, seq_no: u32, cx: &mut SwimCx<'_>) -> Option<(NodeId, u64)> {
+    /// and the round-trip time in nanoseconds if it answers a direct ping in time. `has_burst`: see [`Swim::sees_loss`].
+    pub(crate) fn on_ack(
+        &mut self,
+        from: SocketAddr,
+        seq_no: u32,
+        has_burst: bool,
+        cx: &mut SwimCx<'_>,
+    ) -> Option<(NodeId, u64)> {
         if self.look.as_mut().is_some_and(|look| look.on_ack(seq_no)) {
             return None;
         }
@@ -269,7 +277,11 @@ impl Swim {
                 let outcome =
                     if round.indirect { ProbeOutcome::Late } else { ProbeOutcome::Direct { rtt } };
                 if round.indirect {
-                    self.note_loss(cx);
+                    if from == cx.pool.profile(round.member.profile).socket_addr() {
+                        self.loss.on_delayed_ack(has_burst, cx);
+                    } else {
+                        self.loss.on_indirect_ack(cx);
+                    }
                 }
                 self.late_acks.measure(rtt, cx);
                 self.end_probe(&round, outcome, -1, cx);
@@ -281,7 +293,9 @@ impl Swim {
                     return None;
                 }
                 cx.note(|| Note::Acked { seq_no });
-                self.late_acks.on_ack(seq_no, cx);
+                if self.late_acks.on_ack(seq_no, cx) {
+                    self.loss.on_delayed_ack(has_burst, cx);
+                }
                 if !self.on_check_ack(seq_no, cx) {
                     cx.stats.drop(DropReason::UnknownSeqNo);
                 }

@@ -195,6 +195,8 @@ impl Swim {
         let Some(mut search) = self.reach.search.take() else { return };
         let len = self.table.len();
         let mut walk = match search.stage {
+            // The probe has failed behind a backlog. A search would add its pings to that, and then the recent messages once more.
+            Stage::AwaitsNacks { .. } if self.loss.is_congested(cx.now) => return,
             Stage::AwaitsNacks { .. } => Walk::new(len, cx.rng.index(len)),
             Stage::Pings(walk) => walk,
             Stage::AwaitsAcks => return self.end_search(*search, cx),

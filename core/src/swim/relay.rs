@@ -56,7 +56,7 @@ impl Swim {
     pub(super) fn on_relayed_ack(&mut self, seq_no: u32, cx: &mut SwimCx<'_>) -> bool {
         let Some(relay) = self.relays.remove(&seq_no) else { return false };
         cx.timers.cancel(relay.deadline, TimerKind::Relay(seq_no));
-        self.note_loss(cx);
+        self.loss.on_relayed_ack(cx);
         cx.send(Send::Ack { to: relay.asker, seq_no: relay.asker_seq_no, coordinate: false });
         true
     }

@@ -15,11 +15,6 @@ use crate::trace::MemberState;
 /// Gossip rounds in a row. Each takes the place of a later tick, so that a storm is sent at Serf's rate and in full packets. A
 /// third one would spend the whole transmit limit of a small cluster within milliseconds.
 const EAGER_BURST: u64 = 2;
-/// For so many probe intervals, a lost ping counts as a sign of loss.
-const LOSS_INTERVALS: u32 = 10;
-/// So do this many suspect or dead members, if they are this fraction of all: gossip to them is wasted.
-const SILENT_MIN: usize = 8;
-const SILENT_DIVISOR: usize = 32;
 /// One neighbor per round, in this order.
 const NEIGHBORS: [Neighbor; 3] = [Neighbor::Next, Neighbor::Previous, Neighbor::SecondNext];
 
@@ -53,9 +48,6 @@ pub(super) struct Spread {
     /// A batch has ripened since the last round.
     #[serde(default)]
     is_late: bool,
-    /// Until when this node assumes that packets get lost.
-    #[serde(default)]
-    lossy_until: Instant,
 }
 
 impl Swim {
@@ -82,18 +74,6 @@ impl Swim {
     /// event that gossip brings for a new one.
     pub(crate) fn hold_eager_round(&mut self) {
         self.spread.is_held = self.has_broadcasts();
-    }
-
-    /// A member has answered a probe only after relays were asked.
-    pub(super) fn note_loss(&mut self, cx: &SwimCx<'_>) {
-        self.spread.lossy_until = cx.now + cx.config.probe_interval.saturating_mul(LOSS_INTERVALS);
-    }
-
-    pub(crate) fn sees_loss(&self, now: Instant) -> bool {
-        let silent = self.table.count(MemberState::Suspect) + self.table.count(MemberState::Dead);
-        now < self.spread.lossy_until
-            || self.reach.is_cut_off()
-            || silent >= SILENT_MIN.max(self.table.len() / SILENT_DIVISOR)
     }
 
     pub(crate) fn has_late_round(&self) -> bool {

@@ -1,9 +1,11 @@
-//! Events, queries and merges while packets are full or lost. Serf's rules miss each expectation.
+//! Events, queries and merges while packets are full or lost.
 
 use uwasa_sim_engine::check::Standing;
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_scenario::Spec;
 
+/// Serf's rules must miss an expectation that Uwasa's meet.
 #[track_caller]
 fn needs_own_rules(seeds: u64, text: &str) {
     for (rules, is_met) in [("uwasa", true), ("serf", false)] {
@@ -50,4 +52,29 @@ fn a_merge_does_not_wait_for_gossip_also_with_a_crash_and_serfs_members() {
         "x".repeat(480)
     );
     needs_own_rules(2, &text);
+}
+
+fn results(seeds: u64, text: &str) -> Vec<SeedResult> {
+    let spec = Spec::of(&format!("title = 't'\n{text}"));
+    let results = (1..=seeds).map(|seed| run(&spec, seed, &Options::default()).into_root());
+    let results = Vec::from_iter(results);
+    for result in &results {
+        let broken = result.invariants.iter().find(|it| it.standing == Standing::Fail);
+        assert!(broken.is_none(), "{broken:?}");
+    }
+    results
+}
+
+#[test]
+fn a_full_line_is_taken_neither_for_loss_nor_for_a_cut() {
+    for (bandwidth, count) in [("8kB/s", 8), ("4kB/s", 3)] {
+        let text = format!(
+            "nodes = 20\nduration = '25s'\nconfig.compression = false
+            network = {{ latency = '20ms', bandwidth = '{bandwidth}' }}
+            work = [{{ at = '2s', event = 'e', payload = '{}{{n}}', from = 'host1', every = '100ms', count = {count} }}]",
+            "x".repeat(300)
+        );
+        let bad = results(6, &text).into_iter().filter(|it| !it.false_failures.is_empty()).count();
+        assert!(bad <= 1, "{bad} seeds have false positives at {bandwidth}");
+    }
 }

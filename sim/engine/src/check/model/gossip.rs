@@ -51,8 +51,7 @@ pub(super) struct Queues {
     pushed: u64,
     /// The transmit limits of the queues: the lower and the higher of those before and after this call.
     limits: [[u32; 2]; 4],
-    /// Until when a lost ping counts, and whether the node sees loss before this call and after it.
-    lossy_until: Nanos,
+    /// Whether the node sees loss before this call and after it.
     sees_loss: [bool; 2],
     passed_over: [u32; 4],
     shares: Shares,
@@ -97,10 +96,6 @@ impl Queues {
     /// `None`: it may be.
     pub(super) fn is_queued(&self, message: &Bytes) -> Option<bool> {
         self.entries.get(message).map_or(Some(false), |it| (it.doubtful == 0).then_some(true))
-    }
-
-    pub(super) fn note_loss(&mut self, step: &Step<'_>) {
-        self.lossy_until = step.now + 10 * duration_nanos(step.config.probe_interval);
     }
 
     /// Derives the limits of queries and events from that of intents.
@@ -353,6 +348,9 @@ impl Process {
     pub(super) fn pass_on(&mut self, is_news: bool, message: &Bytes, step: &Step<'_>) {
         if is_news && self.enqueue(message, step).is_some_and(|queue| queue >= 2) {
             self.recent.keep(message, step);
+            if self.recent.is_burst(step) {
+                self.loss.on_burst(step);
+            }
         }
     }
 
@@ -397,15 +395,6 @@ impl Process {
     pub(super) fn begin_transmissions(&mut self, step: &Step<'_>) {
         self.queues.limits = self.transmit_limits(step.config).map(|it| [it; 2]);
         self.queues.sees_loss[0] = self.sees_loss(step);
-    }
-
-    fn sees_loss(&self, step: &Step<'_>) -> bool {
-        let is_silent =
-            |it: &Row| matches!(it.state, Some(MemberState::Suspect | MemberState::Dead));
-        step.rules.eager_gossip
-            && (step.now < self.queues.lossy_until
-                || self.reach.is_cut_off()
-                || self.table.count(is_silent) >= (self.table.len() / 32).max(8))
     }
 
     pub(super) fn hears_gossip(&self, row: &Row, step: &Step<'_>) -> bool {

@@ -26,11 +26,13 @@ impl LateAcks {
         self.ended.push_back((seq_no, started_at));
     }
 
-    pub(super) fn on_ack(&mut self, seq_no: u32, step: &Step<'_>) {
+    /// Returns whether the ack is that of a probe that has ended.
+    pub(super) fn on_ack(&mut self, seq_no: u32, step: &Step<'_>) -> bool {
         let index = self.ended.iter().position(|it| it.0 == seq_no);
         if let Some((_, started_at)) = index.and_then(|it| self.ended.remove(it)) {
             self.measure(started_at, step);
         }
+        index.is_some()
     }
 
     /// The probe that began at `started_at` is answered now.

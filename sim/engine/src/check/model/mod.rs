@@ -24,6 +24,7 @@ mod gossip;
 mod healing;
 mod keys;
 mod late_acks;
+mod loss;
 mod mass_failure;
 mod members;
 mod messages;

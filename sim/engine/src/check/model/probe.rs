@@ -382,7 +382,12 @@ impl Process {
         Ok(())
     }
 
-    pub(super) fn on_ack(&mut self, ack: &Ack<'_>, step: &mut Step<'_>) -> Verdict {
+    pub(super) fn on_ack(
+        &mut self,
+        from: SocketAddr,
+        ack: &Ack<'_>,
+        step: &mut Step<'_>,
+    ) -> Verdict {
         let seq_no = ack.seq_no;
         self.probes.take_report(seq_no, Transport::Udp, step)?;
         self.contest.iter_mut().for_each(|it| it.on_ack(seq_no));
@@ -405,8 +410,10 @@ impl Process {
             }
             if probe.widens_at.is_some() {
                 self.remind_leaver(probe.target.node, step)?;
+            } else if from == probe.target.socket_addr() {
+                self.loss.on_delayed_ack(step);
             } else {
-                self.queues.note_loss(step);
+                self.loss.on_indirect_ack(step);
             }
             self.late_acks.measure(probe.started_at, step);
             self.mass_failure.unanswered = 0;
@@ -421,14 +428,16 @@ impl Process {
             }
         } else if let Some(index) = self.probes.relays.iter().position(|it| it.seq_no == seq_no) {
             let Relay { requester, their_seq_no, .. } = self.probes.relays.remove(index);
-            self.queues.note_loss(step);
+            self.loss.on_relayed_ack(step);
             ensure!(
                 take_ack(requester, their_seq_no, false, step),
                 "does not forward an ack to {requester}"
             );
         } else {
             self.recent.is_due |= self.reach.on_ack(seq_no);
-            self.late_acks.on_ack(seq_no, step);
+            if self.late_acks.on_ack(seq_no, step) && step.rules.verify_deaths {
+                self.loss.on_delayed_ack(step);
+            }
             self.on_suspect_ack(seq_no, step);
         }
         Ok(())

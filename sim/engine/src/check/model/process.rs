@@ -22,6 +22,7 @@ use super::gossip::Queues;
 use super::healing::Healing;
 use super::keys::Keys;
 use super::late_acks::LateAcks;
+use super::loss::Loss;
 use super::mass_failure::MassFailure;
 use super::members::Members;
 use super::nonces::Nonces;
@@ -58,6 +59,7 @@ pub(super) struct Process {
     pub(super) table: Table,
     pub(super) probes: Probes,
     pub(super) late_acks: LateAcks,
+    pub(super) loss: Loss,
     pub(super) reach: Reach,
     pub(super) recent: Recent,
     pub(super) coordinates: Coordinates,
@@ -132,6 +134,7 @@ impl Process {
             table: Table::of(node, world.pool, now),
             probes: Probes::default(),
             late_acks: LateAcks::default(),
+            loss: Loss::default(),
             reach: Reach::default(),
             recent: Recent::default(),
             coordinates: Coordinates::default(),
@@ -303,7 +306,7 @@ impl Process {
                 step.outputs.datagrams.iter_mut().for_each(|it| it.is_early = it.explained > 0);
             }),
             Message::IndirectPing(it) => self.on_indirect_ping(from, &it, step),
-            Message::Ack(it) => self.on_ack(&it, step),
+            Message::Ack(it) => self.on_ack(from, &it, step),
             Message::Nack(seq_no) => self.on_nack(seq_no),
             Message::Alive(it) => self.on_alive_message(from, &it, step),
             Message::Suspect(it) => step

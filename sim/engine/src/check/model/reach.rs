@@ -139,6 +139,9 @@ impl Process {
             return Ok(());
         }
         if search.awaits.take().is_some() {
+            if self.loss.is_congested(step) {
+                return Ok(());
+            }
             search.began_at = step.now;
         }
         let mut sent = 0;

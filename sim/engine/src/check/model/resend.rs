@@ -17,6 +17,7 @@ use super::wire::{Message, user_message};
 const KEPT_INTERVALS: u64 = 10;
 const KEPT_MAX: usize = 256;
 const KEPT_BYTES_MAX: usize = 32 * 1_024;
+const BURST_BYTES: usize = 700;
 
 #[derive(Default)]
 pub(super) struct Recent {
@@ -39,6 +40,12 @@ impl Recent {
                 self.messages.pop_front();
             }
         }
+    }
+
+    pub(super) fn is_burst(&self, step: &Step<'_>) -> bool {
+        let age_max = KEPT_INTERVALS * duration_nanos(step.config.probe_interval);
+        let recent = self.messages.iter().filter(|it| step.now - it.0 <= age_max);
+        recent.map(|it| it.1.len() - 1).sum::<usize>() > BURST_BYTES
     }
 }
 

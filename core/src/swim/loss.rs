@@ -1,0 +1,68 @@
+//! Tells lost packets, against which a node sends more, from a full line, on which that would do harm.
+//!
+//! docs/protocol.md, "Transmit limit". Both make probes miss their timeout. Only on a full line does the direct ack still arrive.
+
+use serde::{Deserialize, Serialize};
+
+use crate::layer::SwimCx;
+use crate::swim::Swim;
+use crate::time::Instant;
+use crate::trace::MemberState;
+
+/// An ack counts for so many probe intervals.
+const MEMORY_INTERVALS: u32 = 10;
+/// So many suspect or dead members are a sign of loss too, if they are this fraction of all: gossip to them is wasted.
+const SILENT_MIN: usize = 8;
+const SILENT_DIVISOR: usize = 32;
+
+/// Until when each sign counts.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Loss {
+    /// A relay has brought the ack for a probe of this node.
+    own_until: Instant,
+    /// This node has relayed an ack. The prober's ping was lost, or has only waited on a full line.
+    relayed_until: Instant,
+    /// An ack was delayed after a burst of user events or queries.
+    congested_until: Instant,
+}
+
+impl Loss {
+    pub(super) fn on_indirect_ack(&mut self, cx: &SwimCx<'_>) {
+        self.own_until = expiry(cx);
+    }
+
+    pub(super) fn on_relayed_ack(&mut self, cx: &SwimCx<'_>) {
+        self.relayed_until = expiry(cx);
+    }
+
+    /// Without a burst, the delay is not of this node's making, and to send less would not shorten it.
+    pub(super) fn on_delayed_ack(&mut self, has_burst: bool, cx: &SwimCx<'_>) {
+        if has_burst {
+            self.congested_until = expiry(cx);
+        }
+    }
+
+    pub(super) fn is_congested(&self, now: Instant) -> bool {
+        now < self.congested_until
+    }
+}
+
+impl Swim {
+    /// `has_burst`: the node has lately queued enough user events and queries to fill a slow line.
+    pub(crate) fn sees_loss(&self, now: Instant, has_burst: bool) -> bool {
+        !self.loss.is_congested(now)
+            && (now < self.loss.own_until
+                || now < self.loss.relayed_until && !has_burst
+                || self.reach.is_cut_off()
+                || self.are_many_silent())
+    }
+
+    pub(super) fn are_many_silent(&self) -> bool {
+        let silent = self.table.count(MemberState::Suspect) + self.table.count(MemberState::Dead);
+        silent >= SILENT_MIN.max(self.table.len() / SILENT_DIVISOR)
+    }
+}
+
+fn expiry(cx: &SwimCx<'_>) -> Instant {
+    cx.now + cx.config.probe_interval.saturating_mul(MEMORY_INTERVALS)
+}
