@@ -7,7 +7,7 @@ use uwasa_sim_engine::results::Summary;
 use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::run::memory::Footprint;
 use uwasa_sim_engine::run::runner::{Progress, run_seeds};
-use uwasa_sim_report::snapshot::text;
+use uwasa_sim_report::snapshot::file;
 
 use crate::whole::WHOLE;
 
@@ -16,7 +16,8 @@ use crate::whole::WHOLE;
 #[error("{0}")]
 pub struct SnapshotError(String);
 
-/// Runs a scenario over its seeds, and returns the text that `sim run --snapshot` keeps: verdicts and headline figures.
+/// Runs a scenario over its seeds, and returns the text that `sim run --snapshot` keeps: verdicts and headline figures,
+/// and the settings as comments.
 ///
 /// `scenario` is a file, or a name that `sim list` shows. `config` lists the files and directories of `--config-file` and
 /// `--config-dir`, and `sets` the `key=value` changes of `--set`. A run that fails is no error: its text says `verdict: FAIL`.
@@ -38,12 +39,13 @@ fn run(
 ) -> Result<String, Box<dyn std::error::Error>> {
     let config: Vec<_> = config.iter().map(PathBuf::from).collect();
     let sets: Vec<_> = sets.iter().map(ToString::to_string).collect();
-    let spec = WHOLE.config_files().and(&config)?.load(scenario, &sets)?.spec;
+    let configured = WHOLE.config_files().and(&config)?.load(scenario, &sets)?;
+    let (settings, spec) = (configured.settings(), configured.spec);
     if let Some(note) = spec.retired_keys_note() {
         eprintln!("{note}");
     }
     let seeds = &spec.root().seeds;
     let jobs = Footprint::of(&spec).jobs(seeds.len(), None).count;
     let runs = run_seeds(&spec, WHOLE.plugin, seeds, jobs, None, &Progress::default())?;
-    Ok(text(&Summary::new(&spec, runs, &Timing::default())))
+    Ok(file(&Summary::new(&spec, runs, &Timing::default()), &settings))
 }

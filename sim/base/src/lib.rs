@@ -6,6 +6,7 @@
     reason = "an internal crate, whose items are public only for the other crates of the workspace"
 )]
 
+pub mod csv;
 pub mod folder;
 pub mod input;
 pub mod monte_carlo;
@@ -18,7 +19,9 @@ pub mod statistics;
 mod text;
 
 pub use nodes::{NodeIndex, NodeSet};
-pub use number::{Nanos, PPM, count, micros_text, nanos_text, quota, seconds, short_seconds};
+pub use number::{
+    Nanos, PPM, count, last_micro, micros_text, nanos_text, quota, seconds, short_seconds,
+};
 pub use prefetch::{prefetch, prefetch_span};
 pub use quantile::{quantile, quantile_among, reached, sorted};
 pub use text::{counted, grouped, percent, real_time, thousands, trimmed};

@@ -29,6 +29,12 @@ pub fn micros_text(micros: u64) -> String {
     format!("{}.{:03} s", millis / 1_000, millis % 1_000)
 }
 
+/// The last microsecond that a user means by `at`. [`micros_text`] cuts times, so `0.612 s` lasts until 0.612999 s.
+#[must_use]
+pub const fn last_micro(at: u64) -> u64 {
+    if at.is_multiple_of(1_000) { at.saturating_add(999) } else { at }
+}
+
 /// Nanoseconds as `0.612 s`.
 #[must_use]
 pub fn nanos_text(nanos: Nanos) -> String {

@@ -130,8 +130,11 @@ class Run {
   // The same text as `sim why` prints.
   why(observer, subject, at) {
     const changes = this.changes(observer, subject);
-    const against = (it) => it.view >= VIEW.suspect && it.view <= VIEW.left;
-    let explained = at === null ? changes.findLastIndex(against) : changes.findLastIndex((it) => it.at <= at);
+    // As in `sim why`: a whole millisecond stands for all its microseconds, and a verdict goes before other changes.
+    const end = at % 1000 === 0 ? at + 999 : at;
+    const isVerdict = (it) => it.view >= VIEW.failed && it.view <= VIEW.left;
+    let explained = changes.findLastIndex((it) => isVerdict(it) && (at === null || (it.at >= at && it.at <= end)));
+    if (explained < 0) explained = changes.findLastIndex((it) => (at === null ? it.view === VIEW.suspect : it.at <= end));
     if (explained < 0) explained = changes.length - 1;
     const line = (time, text) => `  ${seconds(time).padStart(10)}  ${text}\n`;
     let text = `${this.name(observer)}’s view of ${this.name(subject)}:\n`;

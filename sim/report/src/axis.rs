@@ -78,6 +78,17 @@ impl Axis {
         Self { label: label.to_owned(), start, end, below, ..Self::default() }
     }
 
+    /// The quantity and its unit, for the header of a table.
+    pub(super) fn heading(&self) -> String {
+        let label =
+            self.label.trim_end_matches(" (log scale)").trim_end_matches(" (logarithmic axis)");
+        match (label, self.suffix.trim()) {
+            ("", _) => "value".into(),
+            (label, "") => label.into(),
+            (label, unit) => format!("{label} ({unit})"),
+        }
+    }
+
     /// How far along the axis `value` lies, 0 to 1; what is outside lies at the nearer end.
     pub(super) fn place(&self, value: f64) -> f64 {
         let share = if self.start > 0.0 {

@@ -1,5 +1,6 @@
 //! One kind of chart for all figures: curves and bands over two axes, with a legend.
 
+mod csv;
 mod heat;
 mod labels;
 mod lanes;

@@ -1,6 +1,6 @@
 //! The front page of a run with several datacenters. Each of them has its whole report in a directory of its name.
 
-mod outages;
+pub(super) mod outages;
 
 use serde_json::json;
 use uwasa_sim_base::{counted, seconds, trimmed};

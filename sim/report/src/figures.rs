@@ -34,6 +34,11 @@ pub(super) struct Figure {
 }
 
 impl Figure {
+    /// The name and the content of the file with the data of its chart.
+    pub(super) fn csv(&self) -> Option<(String, Vec<u8>)> {
+        Some((format!("{}.csv", self.stem), self.chart.as_ref()?.csv()?.into_bytes()))
+    }
+
     /// A figure that this run has nothing for.
     pub(super) fn missing(stem: &str, title: &str, why: &str) -> Self {
         Self { stem: stem.into(), title: title.into(), caption: why.into(), chart: None }

@@ -107,6 +107,9 @@ impl From<folder::Unwritable> for ReportError {
 /// The scenario in a report whose history is incomplete, from which `sim why` runs the seed again.
 pub const RERUN: &str = "rerun.toml";
 
+/// The figures of each seed in a report, as a table.
+pub const SEEDS: &str = "seeds.csv";
+
 /// Rows of label and text about the agents' configuration files. The first row names the files.
 type Configuration = [(&'static str, String)];
 
@@ -123,10 +126,11 @@ pub fn save(
     for pool in &summary.datacenters {
         written.extend(save_pool(pool, configuration, &out.join(&pool.scenario.name))?);
     }
-    let files = [
+    let mut files = vec![
         ("report.html".into(), federation::page(summary)?.into_bytes()),
         ("federation.json".into(), federation::index(summary)?),
     ];
+    files.extend(federation::outages::figure(summary).and_then(|it| it.csv()));
     // The file may have had one datacenter when it was last run.
     let is_stale = |name: &str| is_ours(name) || name == "summary.json";
     Ok([folder::exchange(out, &files, &is_stale)?, written].concat())
@@ -150,6 +154,7 @@ pub fn save_pool(
                 let svg = canvas::svg(chart, &figure.title, canvas::FILE)?;
                 files.push((format!("{}.svg", figure.stem), svg.clone().into_bytes()));
                 files.push((format!("{}.png", figure.stem), canvas::png(chart)?));
+                files.extend(figure.csv());
                 Some(svg)
             }
             None => None,
@@ -217,7 +222,9 @@ fn is_ours(name: &str) -> bool {
             || stem.starts_with("convergence-")
             || stem.starts_with(overlay::REAL)
             || is_key(stem))
-            && (ending == "svg" || ending == "png")
+            && ["svg", "png", "csv"].contains(&ending)
     });
-    picture || [history::document::FILE, "federation.json", flight::FILE, RERUN].contains(&name)
+    let others =
+        [history::document::FILE, "federation.json", "outages.csv", flight::FILE, RERUN, SEEDS];
+    picture || others.contains(&name)
 }

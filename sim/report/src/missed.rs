@@ -260,7 +260,7 @@ impl<'a> Missed<'a> {
             let texts = vec![self.subject.in_brief(value, lacks_sample)];
             let bar = Bar {
                 from: 0.0,
-                until: value.map_or(end, |it| scale * it),
+                until: value.map_or(f64::INFINITY, |it| scale * it),
                 fill,
                 texts,
                 spills: true,

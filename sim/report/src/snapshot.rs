@@ -1,6 +1,7 @@
 //! Verdicts and headline figures as a short text to keep under version control.
 
 mod releases;
+mod settings;
 
 use similar::ChangeTag;
 use similar::algorithms::{Capture, Compact, Replace, myers};
@@ -13,11 +14,17 @@ use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::{Measure, in_zone};
 
 use releases::Release;
+use settings::Settings;
 
 const SCENARIO: &str = "scenario: ";
 const DATACENTER: &str = "datacenter: ";
 
-/// The snapshot of one scenario. It has no path, hash or wall time, which would change without a change of behavior.
+/// The part of a snapshot file for one scenario: its [`text`], and then its settings as comments.
+pub fn file(summary: &Summary<'_>, settings: &[(String, String)]) -> String {
+    text(summary) + &settings::comments(settings, &summary.root().outcome.seeds)
+}
+
+/// The verdicts and figures of one scenario. The text has no path, hash or wall time, which would change without a change of behavior.
 pub fn text(summary: &Summary<'_>) -> String {
     let outcome = &summary.root().outcome;
     let verdict = if outcome.met { "PASS" } else { "FAIL" };
@@ -143,11 +150,14 @@ fn rounded(value: f64) -> String {
     trimmed(format!("{value:.1e}").parse().unwrap_or(value), 6)
 }
 
-/// The lines that count. Editors and version control may change line ends and spaces, and people may add comments.
+/// The lines of a text, whose ends and spaces editors and version control may have changed.
+fn normalized(text: &str) -> impl Iterator<Item = String> {
+    text.split(['\n', '\r']).map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+/// The lines that count. People may add comments.
 fn significant(text: &str) -> Vec<String> {
-    let lines =
-        text.split(['\n', '\r']).map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
-    lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
+    normalized(text).filter(|line| !line.is_empty() && !line.starts_with('#')).collect()
 }
 
 /// Whether a text is a snapshot or empty, and so may be overwritten.
@@ -163,9 +173,14 @@ pub struct Difference {
     pub lines: Vec<String>,
     /// The figures that the file's release did not have.
     pub notes: Vec<String>,
+    /// Says which settings have changed. Empty if no line differs.
+    pub settings: Vec<String>,
+    /// Whether the file lists other settings than the run had, or none.
+    pub has_other_settings: bool,
 }
 
 pub fn difference(kept: &str, new: &str) -> Difference {
+    let (old_settings, settings) = (Settings::read(kept), Settings::read(new));
     let release = Release::of(&significant(kept));
     let [kept, new] = [kept, new]
         .map(|it| Vec::from_iter(significant(it).into_iter().filter_map(|it| release.adapt(it))));
@@ -187,5 +202,9 @@ pub fn difference(kept: &str, new: &str) -> Difference {
         }
     }
     all.lines.retain(|_| differs);
+    if differs {
+        all.settings = old_settings.changes(&settings);
+    }
+    all.has_other_settings = old_settings != settings;
     all
 }

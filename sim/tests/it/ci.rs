@@ -65,6 +65,36 @@ fn a_snapshot_is_blessed_matched_and_told_apart() {
 }
 
 #[test]
+fn a_snapshot_that_differs_names_the_changed_settings_before_the_figures() {
+    let dir = &folder("ci-settings");
+    write(dir, "a.toml", GOSSIP);
+    let run =
+        format!("run a.toml --no-report --quiet --snapshot a.snap --set config.encrypt={KEY}");
+    ends(0, dir, &format!("{run} --set network.latency=1ms --set network.loss=0 --bless"));
+    assert!(!read(dir, "a.snap").contains(KEY));
+    let slower = format!("{run} --set network.latency=50ms");
+    let said = ends(1, dir, &format!("{slower} --junit j.xml"));
+    let changes = "changed settings of a:\n  network.latency = \"50ms\" (was \"1ms\")\n  \
+                   network.loss is not set (was 0)\n  scenario: a\n-";
+    assert!(said.contains(changes), "{said}");
+    assert!(read(dir, "j.xml").contains("network.loss is not set"));
+
+    // A setting that changes no figure fails no check, but the next blessing records it.
+    let same = format!("{run} --set network.latency=1ms");
+    assert_eq!(ends(0, dir, &same), "");
+    ends(0, dir, &format!("{same} --bless"));
+    let kept = read(dir, "a.snap");
+    assert!(!kept.contains("network.loss"), "{kept}");
+    write(dir, "a.snap", &kept.replace("flaps: 0", "flaps: 1"));
+    assert!(ends(1, dir, &same).contains("no setting has changed"));
+
+    // The files of 0.1.7 have no settings.
+    write(dir, "a.snap", kept.split_once("  # setting").unwrap().0);
+    assert_eq!(ends(0, dir, &same), "");
+    assert!(ends(1, dir, &slower).contains("lists no settings"));
+}
+
+#[test]
 fn a_scenario_is_never_overwritten() {
     let dir = &folder("ci-overwrite");
     write(dir, "a.toml", GOSSIP);

@@ -51,6 +51,8 @@ mod servers;
 mod silence;
 mod split_reports;
 mod splits;
+mod spreadsheets;
+mod starting;
 mod storms;
 mod study_reports;
 mod swarm;

@@ -127,3 +127,56 @@ fn who_asks_for_a_leader_wrongly_is_told_what_to_do() {
     assert!(ask(&["servers.toml", "host1", "host2", "--leader"]).contains("cannot be used"));
     assert!(ask(&["servers.toml", "host1"]).contains("SUBJECT"));
 }
+
+fn marked(answer: &str) -> &str {
+    answer.lines().find(|it| it.contains("<- why?")).unwrap_or_else(|| panic!("{answer}"))
+}
+
+#[test]
+fn the_printed_verdict_is_explained_at_its_printed_time_and_by_default() {
+    let dir = folder("why-verdict");
+    let scenario = r#"
+        title = "Long pauses"
+        nodes = 12
+        seeds = 4
+        duration = "80s"
+        draw_per_seed = true
+        fault = [{ at = "2s", for = "70s", pause = "host1..host6", cycle = { on = { low = "2s", high = "9s" }, off = { low = "3s", high = "9s" }, each = true } }]
+        expect = [{ no_false_failures = true }]"#;
+    std::fs::write(dir.join("s.toml"), scenario).expect("a scenario file");
+    let (_, out, errors) = said(&sim(&dir, &["run", "s.toml"]));
+    let (_, printed) = out.split_once("the first at ").unwrap_or_else(|| panic!("{out}{errors}"));
+    let words = Vec::from_iter(printed.split_whitespace());
+    let (at, observer, subject) = (format!("{}s", words[0]), words[2], words[4]);
+    let (_, answer, _) = said(&sim(&dir, &["why", "reports/s", observer, subject, "--at", &at]));
+    assert!(marked(&answer).contains(&format!("{} s  failed", words[0])), "{answer}");
+    let (_, answer, _) = said(&sim(&dir, &["why", "reports/s", observer, subject]));
+    assert!(marked(&answer).contains("failed"), "{answer}");
+}
+
+#[test]
+fn a_repeated_run_stops_at_the_time_of_the_question_and_gives_the_same_causes() {
+    let dir = folder("why-stops");
+    let scenario = "title = 't'\nnodes = 40\nduration = '60s'\nfault = [{ at = '2s', for = '30s', \
+                    partition = [['host1..host20'], ['host21..host40']] }]";
+    std::fs::write(dir.join("s.toml"), scenario).expect("a scenario file");
+    for (out, limit) in [("whole", "300000"), ("cut", "1000")] {
+        assert_eq!(said(&sim(&dir, &["run", "s.toml", "--out", out, "--history", limit])).0, 0);
+    }
+    let ask = |report, at| said(&sim(&dir, &["why", report, "host1", "host40", "--at", at]));
+    let ((_, whole, _), (_, cut, note)) = (ask("whole/s", "31s"), ask("cut/s", "31s"));
+    assert!(note.contains("running its seed again") && !note.contains("differs"), "{note}");
+    assert!(marked(&whole).contains("failed") && marked(&whole) == marked(&cut), "{cut}");
+    assert_eq!(whole.split("\n\n").nth(1).map(str::trim_end), cut.split("\n\n").nth(1));
+    assert!(
+        cut.contains("stopped at 31.000 s") && cut.lines().count() < whole.lines().count() + 2,
+        "{cut}"
+    );
+    assert_eq!(ask("cut/s", "1s").2, "", "the stored history reaches that far");
+
+    // Another version would run otherwise, as this other scenario does.
+    let rerun = dir.join("cut/s/rerun.toml");
+    let text = std::fs::read_to_string(&rerun).expect("a scenario");
+    std::fs::write(&rerun, text.replace("\"2s\"", "\"4s\"")).expect("a scenario");
+    assert!(ask("cut/s", "31s").2.contains("that run differs"));
+}

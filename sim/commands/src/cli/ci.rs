@@ -102,6 +102,7 @@ pub(super) struct Snapshot<'a> {
 pub(super) struct Compared {
     pub(super) exit: Exit,
     pub(super) message: String,
+    pub(super) settings: Vec<String>,
     pub(super) difference: Vec<String>,
     pub(super) notes: Vec<String>,
 }
@@ -109,9 +110,9 @@ pub(super) struct Compared {
 impl Snapshot<'_> {
     /// Compares the file with the text of this run, or rewrites it.
     pub(super) fn settle(&self, new: &str, console: &mut Console) -> Compared {
-        let snapshot::Difference { lines: difference, notes } =
+        let snapshot::Difference { lines: difference, notes, settings, has_other_settings } =
             snapshot::difference(&self.kept, new);
-        let is_outdated = self.bless && !notes.is_empty();
+        let is_outdated = self.bless && (has_other_settings || !notes.is_empty());
         let (exit, what) = if difference.is_empty() && !is_outdated {
             (Exit::Met, "matches")
         } else if !self.bless {
@@ -123,6 +124,7 @@ impl Snapshot<'_> {
         Compared {
             exit,
             message: format!("snapshot {} {what}", self.file.display()),
+            settings,
             difference,
             notes,
         }
@@ -134,7 +136,8 @@ impl Compared {
         let verdict = if self.exit == Exit::Met {
             Verdict::Passed
         } else {
-            Verdict::Failed(format!("{}\n{}", self.message, self.difference.join("\n")))
+            let lines = [&self.settings[..], &self.difference].concat();
+            Verdict::Failed(format!("{}\n{}", self.message, lines.join("\n")))
         };
         Suite::single("snapshot", "matches", verdict)
     }

@@ -8,6 +8,7 @@ mod config_flags;
 pub mod console;
 mod findings;
 mod flight;
+mod init;
 mod interrupt;
 mod list;
 mod memory;
@@ -58,13 +59,15 @@ pub enum Exit {
 
 /// Deterministic cluster simulator: a scenario and a seed always give the same run.
 #[derive(Debug, Parser)]
-#[command(name = "sim", bin_name = "sim", version, after_help = EXIT_CODES, arg_required_else_help = true)]
+#[command(name = "sim", bin_name = "sim", version, after_help = AFTER_HELP, arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     verb: Verb,
 }
 
-const EXIT_CODES: &str = "\
+const AFTER_HELP: &str = "\
+To begin, write a scenario with `sim init`, and run it with `sim run cluster.toml`.
+
 Exit codes:
   0  success
   1  an expectation was missed, an invariant violated, or a snapshot differs
@@ -73,34 +76,37 @@ Exit codes:
   4  a real run is inconclusive, for example because the machine was too busy
 130  interrupted by Ctrl-C; finished results are kept";
 
+// The help lists the verbs in this order, which begins with the everyday ones.
 #[derive(Debug, Subcommand)]
 enum Verb {
+    /// Write a scenario to start from, or a copy of a built-in one
+    Init(init::InitArgs),
+    /// List the built-in and local scenarios by group, or those in a directory
+    List(list::ListArgs),
     /// Run scenarios over their seeds and write a report for each
     Run(run::RunArgs),
-    /// Serve a page on which you watch and disturb a simulated cluster
-    Play(play::PlayArgs),
-    /// Check scenario files without running them
-    Validate(validate::ValidateArgs),
-    /// List the built-in and local scenarios, or those in a directory
-    List(list::ListArgs),
-    /// Rerun one seed, a capsule or the flight recording of an agent
-    Replay(replay::ReplayArgs),
     /// Explain one node's view of another, or a change of the Raft leader
     Why(why::WhyArgs),
+    /// Serve a page on which you watch and disturb a simulated cluster
+    Play(play::PlayArgs),
+    /// Run two scenarios over the same seeds and report the differences
+    Compare(compare::CompareArgs),
+    /// Run a scenario at every point of a grid; can be resumed and sharded
+    Sweep(sweep::SweepArgs),
+    /// Find settings with which a scenario meets its expectations, or that meet targets for detection and traffic
+    Tune(tune::TuneArgs),
+    /// Check scenario files without running them
+    Validate(validate::ValidateArgs),
+    /// Rerun one seed, a capsule or the flight recording of an agent
+    Replay(replay::ReplayArgs),
     /// Run random scenarios, or your cluster with random faults, until an invariant is violated
     Swarm(swarm::SwarmArgs),
     /// Shrink a capsule to a smaller scenario that violates the same invariant
     Shrink(shrink::ShrinkArgs),
-    /// Plot measurements of real agents over simulated results
-    Overlay(overlay::OverlayArgs),
-    /// Run a scenario at every point of a grid; can be resumed and sharded
-    Sweep(sweep::SweepArgs),
     /// Merge the shards of a sweep
     Merge(merge::MergeArgs),
-    /// Run two scenarios over the same seeds and report the differences
-    Compare(compare::CompareArgs),
-    /// Find settings with which a scenario meets its expectations, or that meet targets for detection and traffic
-    Tune(tune::TuneArgs),
+    /// Plot measurements of real agents over simulated results
+    Overlay(overlay::OverlayArgs),
     /// Reproduce published experiments and compare the results
     Papers(papers::PapersArgs),
     /// Compare the gossip rules with Serf's, or score the agents' why, over random scenarios
@@ -163,6 +169,7 @@ impl Invocation {
             Verb::Run(args) => run::run(&args, program, &mut console),
             Verb::Play(args) => play.expect("the page comes with the servers")(&args, &mut console),
             Verb::Validate(args) => validate::validate(&args, program, &mut console),
+            Verb::Init(args) => init::init(&args, program, &mut console),
             Verb::List(args) => list::list(&args, program, &mut console),
             Verb::Replay(args) => replay::replay(&args, program, &mut console),
             Verb::Why(args) => why::why(&args, program, &mut console),

@@ -42,7 +42,7 @@ impl Invocation {
                 args.file.as_ref().is_some_and(|file| self.is_for_servers(file, &args.sets))
                     || args.vary.iter().flat_map(Vary::keys).any(adds_servers)
             }
-            Verb::List(_) | Verb::Merge(_) | Verb::Papers(_) => false,
+            Verb::Init(_) | Verb::List(_) | Verb::Merge(_) | Verb::Papers(_) => false,
         }
     }
 

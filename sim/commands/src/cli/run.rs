@@ -23,6 +23,7 @@ use super::real::{self, RealBatch};
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, capsules, config_flags, interrupt, load_all};
 use crate::program::Program;
+use crate::study::sweep::seeds_csv;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -216,6 +217,9 @@ fn compare(
     all.suites.push(compared.suite());
     document["snapshot"] =
         json!({ "met": compared.exit == Exit::Met, "difference": compared.difference });
+    if !compared.settings.is_empty() {
+        document["snapshot"]["settings"] = json!(compared.settings);
+    }
     if !compared.notes.is_empty() {
         document["snapshot"]["notes"] = json!(compared.notes);
     }
@@ -223,7 +227,7 @@ fn compare(
     if !args.json && (!args.quiet || compared.exit != Exit::Met) {
         console.line("");
         console.prose(&compared.message);
-        compared.difference.iter().for_each(|line| console.line(line));
+        compared.settings.iter().chain(&compared.difference).for_each(|line| console.line(line));
         for line in &compared.notes {
             console.prose(format!("note: newer than the file, and not compared: {line}"));
         }
@@ -273,7 +277,8 @@ fn run_one(
         (summary.root().outcome.met, seeds.len() - summary.root().results.len());
     all.verdict.add(&summary);
     all.suites.push(Suite::of_run(&summary));
-    all.snapshots.extend((unfinished == 0).then(|| snapshot::text(&summary)));
+    all.snapshots
+        .extend((unfinished == 0).then(|| snapshot::file(&summary, &configured.settings())));
     all.is_inconclusive |= summary.root().is_inconclusive();
     let mut exit = if met || summary.root().is_inconclusive() { Exit::Met } else { Exit::Missed };
     let (mut files, mut capsules) = (Vec::new(), Vec::new());
@@ -424,6 +429,8 @@ fn save(
     let mut files = report::save(summary, &configuration, out).map_err(|error| {
         format!("the report could not be written to {}: {error}", out.display())
     })?;
+    let seeds = [(report::SEEDS.into(), seeds_csv(summary).into_bytes())];
+    files.extend(folder::exchange(out, &seeds, &|_| false).map_err(|error| error.to_string())?);
     files.extend(capsules::write_rerun(configured, summary, out)?);
     Ok(files)
 }

@@ -9,7 +9,7 @@ use super::Run;
 use super::history::Document;
 use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
 use super::metrics::impact::LostLock;
-use super::metrics::{Membership, SeedResult};
+use super::metrics::{Membership, Route, SeedResult};
 use super::outcome::{
     ExpectOutcome, InvariantOutcome, Note, Outcome, Quantiles, RouteFigures, SizeFigures, Timing,
     WriteFigures, size_in_words,
@@ -24,6 +24,8 @@ pub struct Summary<'a> {
     pub datacenters: Vec<PoolSummary<'a>>,
     pub wan: Option<PoolSummary<'a>>,
     pub routes: Vec<RouteFigures>,
+    /// The [`Run::routes`] of each seed.
+    routes_by_seed: Vec<Vec<Vec<Route>>>,
 }
 
 /// All finished seeds of one datacenter, or of the WAN pool.
@@ -58,11 +60,12 @@ pub struct PoolSummary<'a> {
 
 impl<'a> Summary<'a> {
     pub fn new(spec: &'a Spec, runs: Vec<Run>, timing: &Timing) -> Self {
-        let (mut by_pool, mut routes) = (vec![Vec::new(); spec.pools().count()], Vec::new());
+        let (mut by_pool, mut routes_by_seed) =
+            (vec![Vec::new(); spec.pools().count()], Vec::new());
         for run in runs {
             let pools = run.datacenters.into_iter().chain(run.wan);
             by_pool.iter_mut().zip(pools).for_each(|(seeds, pool)| seeds.push(pool));
-            routes.push(run.routes);
+            routes_by_seed.push(run.routes);
         }
         let pools = spec.pools().zip(by_pool).map(|(it, runs)| PoolSummary::new(it, runs, timing));
         let mut datacenters: Vec<_> = pools.collect();
@@ -74,13 +77,26 @@ impl<'a> Summary<'a> {
             let shown = pool.shown().filter(|_| pool.scenario.draws_per_seed());
             pool.drawn = shown.and_then(|it| spec.for_seed(it.seed).pools().nth(index).cloned());
         }
-        let routes = RouteFigures::all(&spec.datacenters, &routes);
-        let mut summary = Self { spec, datacenters, wan, routes };
+        let routes = RouteFigures::all(&spec.datacenters, &routes_by_seed);
+        let mut summary = Self { spec, datacenters, wan, routes, routes_by_seed };
         let root = summary.root_mut();
         root.warning = spec.shared_draws_warning();
         let note = root.warning.clone().map(|text| Note { text, first_seed: 0, seeds: 0 });
         root.outcome.notes.splice(..0, note);
         summary
+    }
+
+    /// The run of the seed at this position.
+    pub fn run(&self, index: usize) -> Run {
+        let of_pool = |pool: &PoolSummary<'_>| SeedResult {
+            writes: pool.writes.as_ref().and_then(|it| it.seeds.get(index)).cloned(),
+            ..pool.results[index].clone()
+        };
+        Run {
+            datacenters: self.datacenters.iter().map(of_pool).collect(),
+            wan: self.wan.as_ref().map(of_pool),
+            routes: self.routes_by_seed[index].clone(),
+        }
     }
 
     /// The pool that has the verdict and the invariants of the whole scenario.

@@ -18,7 +18,7 @@ const BARS_MAX: usize = 600;
 type Row = (String, Vec<(Nanos, Nanos)>);
 
 /// Shows the seed with the longest outages; `None`: there are no clients.
-pub(super) fn figure(summary: &Summary<'_>) -> Option<Figure> {
+pub(crate) fn figure(summary: &Summary<'_>) -> Option<Figure> {
     let root = summary.root();
     let total = |rows: &[Row]| {
         rows.iter().flat_map(|it| &it.1).map(|(from, until)| until - from).sum::<Nanos>()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
+use uwasa_sim_base::last_micro;
 use uwasa_sim_engine::results::history::document::Document;
 use uwasa_sim_engine::results::history::leaders::{self, Lead};
 use uwasa_sim_engine::results::metrics::servers::{
@@ -54,7 +55,7 @@ impl<'a> WhyLeader<'a> {
         let leads = leaders::of(self.servers, duration, only);
         let lost = |it: &Lead| it.leader.is_none() && it.at > 0;
         let explained = match at {
-            Some(at) => leads.iter().rposition(|it| it.at <= at),
+            Some(at) => leads.iter().rposition(|it| it.at <= last_micro(at)),
             None => leads.iter().rposition(lost),
         };
         let explained = explained.unwrap_or(leads.len() - 1);

@@ -1,5 +1,6 @@
 //! Why a lock was lost, and why the next holder got it no sooner.
 
+use uwasa_sim_base::last_micro;
 use uwasa_sim_engine::results::history::locks::{Tenure, tenures};
 use uwasa_sim_engine::results::metrics::impact::{LostLock, SessionCause};
 use uwasa_sim_engine::results::outcome::length;
@@ -25,7 +26,7 @@ pub fn text(run: Run<'_>, key: u32, choice: Choice) -> String {
     };
     let list: Vec<Line> = all.iter().map(entry).collect();
     let mut candidates = losses().filter(|it| choice.zone.is_none_or(|zone| zone == it.zone));
-    let chosen = candidates.rfind(|it| choice.at.is_none_or(|at| it.acquired <= at));
+    let chosen = candidates.rfind(|it| choice.at.is_none_or(|at| it.acquired <= last_micro(at)));
     let heading = format!("Holders of lock \"{name}\":");
     let Some(lost) = chosen else {
         let zone = choice.zone.map(|zone| in_zone(impact.zone_name(zone))).unwrap_or_default();

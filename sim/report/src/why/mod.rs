@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 use uwasa_core::why;
+use uwasa_sim_base::last_micro;
 use uwasa_sim_engine::results::history::document::{Document, LISTED_FORM, view};
 
 /// One line of an answer.
@@ -92,16 +93,17 @@ impl<'a> Why<'a> {
     }
 
     /// What `observer` thought of `subject` at a moment, and why. Without a moment: its latest verdict against the
-    /// subject, or else its last change of view.
+    /// subject, or else its latest suspicion, or else its last change of view.
     #[must_use]
     pub fn answer(&self, observer: u32, subject: u32, at: Option<u64>) -> Answer {
         let changes = self.changes(observer, subject);
-        let against = |it: &Change| {
-            matches!(it.view, view::SUSPECT | view::FAILED | view::LEAVING | view::LEFT)
-        };
-        let explained = match at {
-            Some(at) => changes.iter().rposition(|it| it.at <= at),
-            None => changes.iter().rposition(against),
+        let is_verdict = |it: &Change| matches!(it.view, view::FAILED | view::LEAVING | view::LEFT);
+        let last = |is: &dyn Fn(&Change) -> bool| changes.iter().rposition(is);
+        let explained = match at.map(|at| at..=last_micro(at)) {
+            // A host that wakes from a pause may give a verdict and read its refutation in the same instant.
+            Some(moment) => last(&|it| is_verdict(it) && moment.contains(&it.at))
+                .or_else(|| last(&|it| it.at <= *moment.end())),
+            None => last(&is_verdict).or_else(|| last(&|it| it.view == view::SUSPECT)),
         };
         let explained = explained.unwrap_or(changes.len() - 1);
         let lines = changes[explained].row.map_or_else(Vec::new, |row| self.chain(row));

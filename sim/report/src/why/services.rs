@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use uwasa_sim_base::last_micro;
 use uwasa_sim_engine::results::metrics::impact::Outage;
 use uwasa_sim_engine::results::metrics::servers::{Change, Event, Status};
 use uwasa_sim_engine::results::outcome::length;
@@ -32,8 +33,9 @@ pub fn text(run: Run<'_>, service: u32, choice: Choice) -> String {
     };
     let list: Vec<Line> = all.iter().map(entry).collect();
     // Of those that cover the time the longest, or else the one that ended last before it.
-    let begun = all.iter().enumerate().filter(|(_, it)| choice.at.is_none_or(|at| it.from <= at));
-    let rank = |it: &Outage| (choice.at.map(|at| it.until.min(at)), it.longest);
+    let at = choice.at.map(last_micro);
+    let begun = all.iter().enumerate().filter(|(_, it)| at.is_none_or(|at| it.from <= at));
+    let rank = |it: &Outage| (at.map(|at| it.until.min(at)), it.longest);
     let chosen = begun.max_by_key(|(_, it)| rank(it));
     let causes = chosen.map(|(_, it)| causes(run, service, it)).unwrap_or_default();
     let heading = format!("Wrong answers about service \"{name}\":");

@@ -6,6 +6,7 @@
 
 pub mod account;
 pub mod changes;
+mod flat;
 mod standalone;
 
 use std::error::Error;

@@ -1,5 +1,6 @@
 //! The tables of a sweep: `table.csv` with the quantiles of every figure, and `table.md` with the main ones.
 
+use uwasa_sim_base::csv;
 use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk,
 };
@@ -78,7 +79,7 @@ impl<'a> Tables<'a> {
     /// The first line of the CSV file.
     pub(super) fn head(&self) -> String {
         let axes: String =
-            self.manifest.grid.0.iter().map(|axis| format!("{},", quoted(&axis.key))).collect();
+            self.manifest.grid.0.iter().map(|axis| format!("{},", csv::text(&axis.key))).collect();
         format!("{axes}figure,samples,never,min,median,p90,p99,max\n")
     }
 
@@ -109,13 +110,14 @@ impl<'a> Tables<'a> {
         self.scores.push(std::mem::take(&mut self.score));
         self.runs = 0;
         let point = self.manifest.grid.point(self.point);
-        let axes: String = point.0.iter().map(|(_, value)| format!("{},", quoted(value))).collect();
+        let axes: String =
+            point.0.iter().map(|(_, value)| format!("{},", csv::written(value))).collect();
         let line = |Series { name, samples, .. }| {
             let it = Quantiles::of(samples);
             let cells = [it.min, it.median, it.p90, it.p99, it.max]
                 .map(|value| value.map_or_else(String::new, |value| value.to_string()))
                 .join(",");
-            format!("{axes}{},{},{},{cells}\n", quoted(&name.to_string()), it.seeds, it.never)
+            format!("{axes}{},{},{},{cells}\n", csv::text(&name.to_string()), it.seeds, it.never)
         };
         all.into_iter().map(line).collect()
     }
@@ -204,15 +206,6 @@ impl<'a> Tables<'a> {
 
 fn has_column(rows: &[TableRow], head: &str) -> bool {
     rows.iter().flat_map(|row| &row.cells).any(|(it, _)| it == head)
-}
-
-/// A field of a CSV file, quoted where it must be.
-fn quoted(text: &str) -> String {
-    if text.contains([',', '"', '\n', '\r']) {
-        format!("\"{}\"", text.replace('"', "\"\""))
-    } else {
-        text.to_owned()
-    }
 }
 
 /// A column of the table of pools.
@@ -316,15 +309,6 @@ pub(super) fn aligned(table: &[Vec<String>]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn fields_with_commas_and_quotes_are_quoted() {
-        assert_eq!(quoted("plain"), "plain");
-        assert_eq!(
-            quoted("{ low = \"1ms\", high = \"2ms\" }"),
-            "\"{ low = \"\"1ms\"\", high = \"\"2ms\"\" }\""
-        );
-    }
 
     #[test]
     fn columns_line_up() {

@@ -75,6 +75,9 @@ pub struct Document {
     pub assumed: bool,
     /// What the limit left out, as sentences; empty: nothing.
     pub omitted: String,
+    /// The time of the first record that the limit left out. `None`: it left out nothing, or 0.1.7 wrote the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub omitted_since: Option<u64>,
     /// Patterns of sentences.
     pub forms: Vec<String>,
     /// Parts of sentences.

@@ -107,6 +107,7 @@ impl History {
         document.warm = self.warm;
         document.assumed = self.cut.contacts > 0;
         document.omitted = self.cut.words(self.records_max());
+        document.omitted_since = self.cut.since.map(|at| at / 1_000);
         document.forms = FORMS.map(str::to_owned).to_vec();
         document.messages = messages::collect(&self.records, &self.topics, &self.names);
         document.happenings =
