@@ -199,7 +199,7 @@ fn a_prepared_host_gets_no_data_that_would_end_its_wait() {
     }
 }
 
-/// This is also what the servers of an earlier move would see, which is why the way back deletes their data.
+/// This is also what the servers of an earlier move would see, which is why the way back sets their data aside.
 #[test]
 fn a_restarted_cluster_keeps_serving_beside_retired_servers_of_consul_and_a_stray_client() {
     let mut net = new_server();
