@@ -64,7 +64,7 @@ pub struct Replayed {
     pub inputs: u64,
     /// Checkpoints that were read.
     pub checkpoints: u32,
-    /// Places at which frames are missing. The recording resumes at the next checkpoint.
+    /// Places at which frames are missing. The recording resumes at the next checkpoint, if there is one.
     pub gaps: u32,
     /// The first divergence after each checkpoint. A recording of format 1 has `listed_periods` instead.
     pub divergences: Vec<Divergence>,
@@ -182,6 +182,9 @@ impl<'a> Recording<'a> {
                 Some(_) | None => run.read_conclusions(frames, decode)?,
             }
         }
+        // Intact frames that follow a damaged one are unusable too, unless a checkpoint comes between them.
+        let end = self.frames.last().and_then(|frame| frame.sequence.checked_add(1));
+        run.gaps += u32::from(next != end);
         if !run.listed_periods.is_empty() {
             run.listed = listing.lines;
         }

@@ -249,6 +249,20 @@ fn a_damaged_file_gives_an_error_or_its_intact_part() {
 }
 
 #[test]
+fn a_damaged_frame_after_the_last_checkpoint_counts_as_a_gap() {
+    let mut wire = recorded(&RecorderOptions { bytes: 8 * RING_BYTES_MIN, ..Default::default() });
+    (0..2).for_each(|node| wire.busy(node));
+    let mut file = wire.file();
+    let whole = replay(&file);
+    assert_eq!((whole.checkpoints, whole.gaps), (1, 0));
+    let place = file.len() / 3;
+    file[place] ^= 0x10;
+    let part = replay(&file);
+    assert!(part.account.end() < whole.account.end());
+    assert_eq!(part.gaps, 1);
+}
+
+#[test]
 fn short_payloads_get_distinct_stand_ins() {
     let redactor = crate::wire::redact::Redactor::new([9; 32]);
     let stand_ins = |len: usize, count: u16| {
