@@ -82,7 +82,7 @@ pub(crate) fn check<'a>(
 }
 
 fn sending<'a>(scenario: &'a Scenario, fact: &'a Fact) -> Option<Content<'a>> {
-    if let Fact::EventIssued { name, payload } = fact {
+    if let Fact::EventIssued { name, payload, .. } = fact {
         Some(("event", name, payload))
     } else if let Fact::QueryIssued { work, .. } = fact
         && let WorkKind::Query(query) = &scenario.workload[*work as usize].kind
@@ -112,7 +112,14 @@ mod tests {
     use super::*;
 
     fn issued() -> (NodeIndex, Fact) {
-        (0, Fact::EventIssued { name: "deploy".into(), payload: b"v1".to_vec() })
+        (
+            0,
+            Fact::EventIssued {
+                name: "deploy".into(),
+                payload: b"v1".to_vec(),
+                is_coalesced: false,
+            },
+        )
     }
 
     fn delivered(host: NodeIndex, ltime: u64, payload: &'static str) -> (NodeIndex, Fact) {

@@ -28,6 +28,7 @@ pub(crate) enum Fact {
     EventIssued {
         name: String,
         payload: Vec<u8>,
+        is_coalesced: bool,
     },
     EventDelivered(UserEvent),
     /// Queries are numbered in the order of these facts.
@@ -52,6 +53,10 @@ pub(crate) enum Fact {
         is_refused: bool,
     },
     Server(ServerFact),
+    /// A lookup was answered. The text describes an instance in the answer that was never registered like that.
+    Answered {
+        invented: Option<String>,
+    },
     Traffic {
         bytes: usize,
         datagrams: u64,

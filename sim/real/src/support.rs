@@ -136,7 +136,7 @@ impl Review {
     fn expectations(&mut self, scenario: &Scenario) {
         let inside =
             scenario.expects.iter().filter_map(|it| Some((it.line, needs_inside(&it.kind)?)));
-        let figures = scenario.figure_bounds.iter().map(|it| (it.line, it.name));
+        let figures = scenario.expects.iter().filter_map(|it| Some((it.line, it.figure()?.name)));
         let hidden = figures.filter(|(_, name)| HIDDEN_METRICS.iter().any(|it| it.key == *name));
         let traffic = scenario.servers().into_iter().flat_map(|it| &it.traffic_bounds);
         for (line, name) in inside.chain(hidden).chain(traffic.map(|it| (it.line, "traffic"))) {

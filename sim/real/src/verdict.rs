@@ -8,6 +8,7 @@ use uwasa_core::event::UserEvent;
 use uwasa_core::time::{MILLISECOND, duration_nanos};
 use uwasa_core::trace::{EventPath, MemberStatus, Trace};
 use uwasa_sim_base::seconds;
+use uwasa_sim_engine::check::Finding;
 use uwasa_sim_engine::fact::{GroundTruth, Health, HostState, ServerFact};
 use uwasa_sim_engine::net::Power;
 use uwasa_sim_engine::results::metrics::SeedResult;
@@ -59,6 +60,7 @@ pub(crate) fn judge(
     }
     let has_damage = load.totals.datagrams_damaged > 0;
     findings.push(("delivery", delivery::check(scenario, facts(), has_damage)));
+    findings.push(("service_answers", answers(facts())));
     findings.retain(|it| scenario.checks(it.0));
     let limit = lateness_limit(scenario);
     let busy = (load.lateness > limit).then(|| {
@@ -83,6 +85,17 @@ pub(crate) fn judge(
     Some((judge.finish(load.totals, notes, findings), conditions))
 }
 
+/// Checks `service_answers` as far as it shows from the outside: no lookup gives an instance that was never registered.
+fn answers<'a>(facts: impl Iterator<Item = (Nanos, NodeIndex, &'a Fact)>) -> Finding {
+    let mut finding = Finding::default();
+    for (at, _, fact) in facts {
+        let Fact::Answered { invented } = fact else { continue };
+        finding.exercise();
+        invented.iter().for_each(|it| finding.violate(at, || it.clone()));
+    }
+    finding
+}
+
 fn read_journal<'a>(
     mut judge: Judge<'a>,
     scenario: &'a Scenario,
@@ -95,8 +108,14 @@ fn read_journal<'a>(
     if matches!(scenario.start, Start::Warm) {
         judge.start_warm();
     }
-    let mut reader =
-        Reader { judge, scenario, issued: 0, unsent: senders(entries), sent: BTreeSet::new() };
+    let mut reader = Reader {
+        judge,
+        scenario,
+        issued: 0,
+        unsent: senders(entries),
+        sent: BTreeSet::new(),
+        ltimes: coalesced_ltimes(entries),
+    };
     for (at, host, fact) in entries {
         match at.checked_duration_since(zero).map(duration_nanos) {
             Some(at) if at > scenario.duration => break,
@@ -121,14 +140,36 @@ fn senders(entries: &[Entry]) -> BTreeMap<EventId, Vec<(u32, NodeIndex)>> {
     let (mut open, mut found, mut numbers) =
         (BTreeMap::<_, VecDeque<u32>>::new(), BTreeMap::<_, Vec<_>>::new(), 0..);
     for (_, host, fact) in entries {
-        if let Fact::EventIssued { name, payload } = fact {
-            open.entry((*host, name.as_str(), &payload[..])).or_default().extend(numbers.next());
+        if let Fact::EventIssued { name, payload, is_coalesced } = fact {
+            let number = numbers.next().filter(|_| !is_coalesced);
+            open.entry((*host, name.as_str(), &payload[..])).or_default().extend(number);
         } else if let Fact::EventDelivered(event) = fact
+            && !event.coalesce
             && let Some(number) = open
                 .get_mut(&(*host, &*event.name, &event.payload[..]))
                 .and_then(VecDeque::pop_front)
         {
             found.entry(id_of(event)).or_default().push((number, *host));
+        }
+    }
+    found
+}
+
+/// The Lamport time of each coalesced event that some host has delivered, by its number. Its sender may never deliver it, so the
+/// first delivery by any host counts. That is of the newest sending with its name and payload, because it replaces the older ones.
+fn coalesced_ltimes(entries: &[Entry]) -> BTreeMap<u32, u64> {
+    let (mut open, mut seen) = (BTreeMap::<_, Vec<u32>>::new(), BTreeSet::new());
+    let (mut found, mut numbers) = (BTreeMap::new(), 0..);
+    for (_, _, fact) in entries {
+        if let Fact::EventIssued { name, payload, is_coalesced } = fact {
+            let number = numbers.next().filter(|_| *is_coalesced);
+            open.entry((name.as_str(), &payload[..])).or_default().extend(number);
+        } else if let Fact::EventDelivered(event) = fact
+            && event.coalesce
+            && seen.insert(id_of(event))
+        {
+            let number = open.get_mut(&(&*event.name, &event.payload[..])).and_then(Vec::pop);
+            found.extend(number.map(|it| (it, event.ltime)));
         }
     }
     found
@@ -143,6 +184,8 @@ struct Reader<'a> {
     unsent: BTreeMap<EventId, Vec<(u32, NodeIndex)>>,
     /// The senders' own deliveries that the oracle has been told of ahead of their entries.
     sent: BTreeSet<(EventId, NodeIndex)>,
+    /// See [`coalesced_ltimes`].
+    ltimes: BTreeMap<u32, u64>,
 }
 
 impl Reader<'_> {
@@ -163,9 +206,13 @@ impl Reader<'_> {
                 judge.observe_member(node, member, status);
                 self.follow_catalog(node, member, status);
             }
-            Fact::EventIssued { name, .. } => {
+            &Fact::EventIssued { ref name, ref payload, is_coalesced } => {
+                judge.observe(GroundTruth::EventIssued { from: node, name, payload, is_coalesced });
+                if is_coalesced {
+                    let ltime = Some(self.ltimes.get(&self.issued).copied().unwrap_or(0));
+                    judge.observe(GroundTruth::EventDone { from: node, event: self.issued, ltime });
+                }
                 self.issued += 1;
-                judge.observe(GroundTruth::EventIssued { from: node, name })
             }
             Fact::EventDelivered(event) => self.deliver(node, event),
             Fact::QueryIssued { work, name, audience } => {
@@ -176,7 +223,7 @@ impl Reader<'_> {
                     audience: audience.clone(),
                 });
             }
-            Fact::QueryDelivered { .. } => {}
+            Fact::QueryDelivered { .. } | Fact::Answered { .. } => {}
             &Fact::QueryReply { query, ref from, is_ack } => {
                 judge.observe(GroundTruth::QuerySubmitted { query, op: query.into() });
                 judge.observe(GroundTruth::QueryReply { op: query.into(), from, is_ack });
@@ -286,7 +333,11 @@ mod tests {
             payload: Bytes::new(),
             coalesce: false,
         });
-        let issued = (1_000, 0, Fact::EventIssued { name: "e".into(), payload: Vec::new() });
+        let issued = (
+            1_000,
+            0,
+            Fact::EventIssued { name: "e".into(), payload: Vec::new(), is_coalesced: false },
+        );
         let facts = [
             issued,
             (1_001, 1, delivered.clone()),
@@ -302,12 +353,36 @@ mod tests {
         let event =
             UserEvent { ltime: 7, name: "e".into(), payload: Bytes::new(), coalesce: false };
         let sends = |at, host| {
-            let issued = Fact::EventIssued { name: "e".into(), payload: Vec::new() };
+            let issued =
+                Fact::EventIssued { name: "e".into(), payload: Vec::new(), is_coalesced: false };
             [(at, host, issued), (at + 1, host, Fact::EventDelivered(event.clone()))]
         };
         let run = verdict("", &[sends(1_000, 0), sends(2_000, 1)].concat(), 0).0;
         assert_eq!(run.events.len(), 2);
         assert!(run.invariants.iter().all(|it| it.first.is_none()));
+    }
+
+    #[test]
+    fn a_coalesced_event_counts_when_each_host_runs_it_or_the_newer_one() {
+        let issued =
+            Fact::EventIssued { name: "e".into(), payload: Vec::new(), is_coalesced: true };
+        let event = UserEvent { ltime: 8, name: "e".into(), payload: Bytes::new(), coalesce: true };
+        let mut facts = vec![(1_000, 0, issued.clone()), (1_500, 0, issued)];
+        facts.extend([1, 2, 0].map(|host| (2_500, host, Fact::EventDelivered(event.clone()))));
+        let events = verdict("", &facts, 0).0.events;
+        let delays = Vec::from_iter(events.iter().map(|it| it.delays.clone()));
+        assert_eq!(delays, [[1_500 * MILLISECOND; 3], [1_000 * MILLISECOND; 3]]);
+        assert_eq!(events[0].coalescing.as_ref().map(|it| it.replaced), Some(3));
+    }
+
+    #[test]
+    fn an_invented_instance_violates_service_answers() {
+        for invented in [None, Some("a ghost".to_owned())] {
+            let fact = (1_000, 1, Fact::Answered { invented: invented.clone() });
+            let all = verdict("servers = 1", &[fact], 0).0.invariants;
+            let it = all.into_iter().find(|it| it.name == "service_answers").expect("it applies");
+            assert_eq!(it.first.map(|it| it.text), invented);
+        }
     }
 
     #[test]

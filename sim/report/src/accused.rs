@@ -47,7 +47,7 @@ pub(super) fn answer(scenario: &Scenario, seed: u64, found: &[Accused]) -> Answe
 }
 
 /// `all of region c, host3 to host5`: whole regions first, then neighbours in the order of the scenario, most first.
-fn names(scenario: &Scenario, members: impl Iterator<Item = NodeIndex>) -> String {
+pub(super) fn names(scenario: &Scenario, members: impl Iterator<Item = NodeIndex>) -> String {
     let mut left: BTreeSet<u32> = members.collect_tree();
     let mut words = Vec::new();
     let regions = &scenario.network.regions;

@@ -13,10 +13,11 @@ use uwasa_sim_engine::results::outcome::Quantiles;
 use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_scenario::{ExpectKind, FaultKind, Nanos, Scenario, Start, named};
 
-use super::events::sendings;
+use super::events::{Sending, sendings};
 use super::missing::{self, Returns, unlisted};
 use super::split_checks::splits;
 use super::tables::figure;
+use super::wrong_verdicts::WrongVerdicts;
 use super::{accused, writes};
 
 /// Most answers on the first screen.
@@ -151,7 +152,7 @@ fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
         Topic::Rolling => {
             let noticed = pool.results.iter().any(|it| !it.departures.is_empty());
             let noticed = noticed.then(|| departures(pool).into_iter().next()).flatten();
-            [away(pool), false_positives(pool)].into_iter().chain(recovery).chain(noticed).collect()
+            [away(pool), wrong_verdicts(pool)].into_iter().chain(recovery).chain(noticed).collect()
         }
         // The split checks say who was declared failed, and a cluster that stays split cannot converge.
         Topic::Trouble if !splits(pool).is_empty() => {
@@ -163,12 +164,15 @@ fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
             let called = pool
                 .shown_membership()
                 .map(|(seed, it)| accused::answer(pool.scenario, seed, &it.accused));
+            let has_any = WrongVerdicts::of(pool).count > 0;
+            let (first, last) =
+                (has_any.then(|| wrong_verdicts(pool)), (!has_any).then(|| wrong_verdicts(pool)));
             called
                 .into_iter()
                 // Only the first few are shown.
-                .chain(pool.false_positives().map(|_| false_positives(pool)))
+                .chain(first)
                 .chain(recovery)
-                .chain(pool.false_positives().is_none().then(|| false_positives(pool)))
+                .chain(last)
                 .chain([unseen(pool)])
                 .collect()
         }
@@ -215,6 +219,14 @@ fn events(pool: &PoolSummary<'_>) -> Vec<Answer> {
         let times = Quantiles::of(sendings.iter().map(|it| it.time(permille).map(seconds)));
         timed(&times, format!("until {who} received {event}{limit}"), things)
     };
+    if sendings.iter().any(|it| it.event.coalescing.is_some()) {
+        let times =
+            Quantiles::of(sendings.iter().map(|it| it.time_to_handlers(1_000).map(seconds)));
+        let label = format!("until all handlers ran for {event}{limit}, which expectations judge");
+        let is_shown = !sendings.iter().any(Sending::hides_receipt);
+        let received = is_shown.then(|| after(1_000, "every node"));
+        return [timed(&times, label, things)].into_iter().chain(received).collect();
+    }
     // The runs under Serf's rules do not tell which events a cut holds back.
     let second = if pool.under_serf.is_empty() || !limit.is_empty() {
         after(950, "95 % of the nodes")
@@ -248,7 +260,7 @@ fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
     let first = over(|it| it.delays.first().copied());
     vec![
         timed(&all, format!("until every live node saw {who} as {state}"), things),
-        false_positives(pool),
+        wrong_verdicts(pool),
         timed(&first, format!("until the first node saw {who} as {state}"), things),
     ]
 }
@@ -276,7 +288,7 @@ fn quiet(pool: &PoolSummary<'_>) -> Vec<Answer> {
         of_metric(pool, BYTE_RATE, "sent by the average node"),
         rtt_error.filter(|_| pool.outcome.coordinates.is_some()),
     ];
-    answers.into_iter().flatten().chain([false_positives(pool)]).collect()
+    answers.into_iter().flatten().chain([wrong_verdicts(pool)]).collect()
 }
 
 fn of_metric(pool: &PoolSummary<'_>, metric: &Metric, label: &str) -> Option<Answer> {
@@ -288,14 +300,14 @@ fn of_metric(pool: &PoolSummary<'_>, metric: &Metric, label: &str) -> Option<Ans
     Some(Answer::new(&value, label, note))
 }
 
-fn false_positives(pool: &PoolSummary<'_>) -> Answer {
-    let (verdicts, note) = match (pool.false_positives(), pool.results.len()) {
-        (Some((verdicts, details)), _) => (verdicts, format!("Verdicts {details}.")),
-        (None, 1) => (0, String::new()),
-        (None, runs) => (0, format!("No false positive in {runs} runs.")),
+fn wrong_verdicts(pool: &PoolSummary<'_>) -> Answer {
+    let it = WrongVerdicts::of(pool);
+    let note = match (it.details().split_at_checked(1), pool.results.len()) {
+        (Some((first, rest)), _) => format!("{}{rest}.", first.to_uppercase()),
+        (None, 1) => String::new(),
+        (None, runs) => format!("None in {runs} runs."),
     };
-    let label = "false positives: verdicts that a live, reachable node had failed";
-    Answer::new(&grouped(verdicts), label, note)
+    Answer::new(&grouped(it.count), "wrong verdicts that a running node had failed", note)
 }
 
 /// How many nodes of an update are away at a time.

@@ -17,9 +17,26 @@ pub(super) struct Sending<'a> {
 impl Sending<'_> {
     /// Until it had reached this share of the live nodes. Those from which a cut holds it back do not count.
     pub(super) fn time(&self, permille: u32) -> Option<Nanos> {
-        let EventSpread { delays, audience, .. } = self.event;
+        self.share_of(self.received().unwrap_or(&self.event.delays), permille)
+    }
+
+    /// The same until the nodes had run their handlers, which is later for a coalesced event.
+    pub(super) fn time_to_handlers(&self, permille: u32) -> Option<Nanos> {
+        self.share_of(&self.event.delays, permille)
+    }
+
+    /// Whether only the times of the handlers are known, as for a coalesced event in a real run.
+    pub(super) fn hides_receipt(&self) -> bool {
+        self.event.coalescing.is_some() && self.received().is_none()
+    }
+
+    fn received(&self) -> Option<&[Nanos]> {
+        self.event.coalescing.as_ref()?.received.as_deref()
+    }
+
+    fn share_of(&self, delays: &[Nanos], permille: u32) -> Option<Nanos> {
         let this_side = u32::try_from(delays.len()).ok().filter(|_| self.is_held_back);
-        reached(delays, this_side.unwrap_or(*audience), permille)
+        reached(delays, this_side.unwrap_or(self.event.audience), permille)
     }
 }
 
@@ -48,11 +65,20 @@ pub(super) struct Named<'a> {
     times: Statistic,
     /// Of the others: the time until they had come as far as they could.
     held_back: Statistic,
+    /// Of the coalesced ones: the time until the nodes had run their handlers.
+    handlers: Statistic,
+    /// How many of them a newer event has replaced on some node.
+    replaced: usize,
+    hides_receipt: bool,
 }
 
 impl Named<'_> {
     pub(super) const fn lost(&self) -> usize {
         self.times.quantiles().never
+    }
+
+    pub(super) const fn is_coalesced(&self) -> bool {
+        self.handlers.quantiles().seeds > 0
     }
 
     pub(super) fn in_words(&self) -> String {
@@ -69,12 +95,19 @@ impl Named<'_> {
         let [free, held] = [&self.times, &self.held_back].map(|it| it.quantiles().seeds);
         let [sent, lost] = [free + held, self.lost()].map(|it| grouped(it as u64));
         let mut text = format!("{sent} sent, {lost} lost");
-        if free > least {
+        if self.replaced > 0 {
+            text += &format!(", {} replaced by a newer one", grouped(self.replaced as u64));
+        }
+        if free > least && !self.hides_receipt {
             text += &format!("; until all live nodes had it: {}", self.times.range(3, " s"));
         }
         if held > 0 {
             let (held, times) = (grouped(held as u64), self.held_back.range(3, " s"));
             text += &format!("; {held} still held back by a cut; until their side had it: {times}");
+        }
+        if self.is_coalesced() {
+            let times = self.handlers.range(3, " s");
+            text += &format!("; until all handlers ran, which expectations judge: {times}");
         }
         text
     }
@@ -91,7 +124,19 @@ pub(super) fn by_name<'a>(pool: &'a PoolSummary<'_>) -> Vec<Named<'a>> {
             let chosen = same.iter().filter(|(_, it)| it.is_held_back == is_held_back);
             Statistic::of(&mut chosen.map(|(_, it)| it.time(1_000).map(seconds).into()))
         });
-        all.push((same[0].0, Named { name: &same[0].1.event.name, times, held_back }));
+        let coalesced =
+            || same.iter().filter_map(|(_, it)| Some((it, it.event.coalescing.as_ref()?)));
+        let named = Named {
+            name: &same[0].1.event.name,
+            times,
+            held_back,
+            handlers: Statistic::of(
+                &mut coalesced().map(|it| it.0.time_to_handlers(1_000).map(seconds).into()),
+            ),
+            replaced: coalesced().filter(|it| it.1.replaced > 0).count(),
+            hides_receipt: same.iter().all(|(_, it)| it.hides_receipt()),
+        };
+        all.push((same[0].0, named));
     }
     all.order_by_key(|(index, it)| (it.lost() == 0, *index));
     all.into_iter().map(|(_, it)| it).collect()

@@ -17,30 +17,30 @@ pub enum Subject<'a> {
     Failover(&'a WritesAgain),
     Objective(&'a Objective),
     Traffic(&'a TrafficBound),
-    Figure(&'a FigureBound),
+    Figure(&'a Expect, &'a FigureBound),
 }
 
 impl<'a> Subject<'a> {
     /// In the order of the verdicts.
     pub fn all(pool: &'a Scenario) -> Vec<Self> {
-        let mut all = Vec::from_iter(pool.expects.iter().map(Self::Gossip));
+        let of =
+            |it: &'a Expect| it.figure().map_or(Self::Gossip(it), |bound| Self::Figure(it, bound));
+        let mut all = Vec::from_iter(pool.expects.iter().map(of));
         if let Some(servers) = pool.servers() {
             all.extend(servers.expects.iter().map(Self::Failover));
             all.extend(servers.objectives.iter().map(Self::Objective));
             all.extend(servers.traffic_bounds.iter().map(Self::Traffic));
         }
-        all.extend(pool.figure_bounds.iter().map(Self::Figure));
         all
     }
 
     /// Its line in the file; 0: it is from `--set`.
     pub(super) const fn line(self) -> usize {
         match self {
-            Self::Gossip(it) => it.line,
+            Self::Gossip(it) | Self::Figure(it, _) => it.line,
             Self::Failover(it) => it.line,
             Self::Objective(it) => it.line,
             Self::Traffic(it) => it.line,
-            Self::Figure(it) => it.line,
         }
     }
 
@@ -51,7 +51,7 @@ impl<'a> Subject<'a> {
             Self::Gossip(_) | Self::Failover(_) => Unit::Seconds,
             Self::Objective(it) => Unit::of(it.measure),
             Self::Traffic(_) => Unit::BytesPerSecond,
-            Self::Figure(it) => Metric::named(it.name).unit,
+            Self::Figure(_, it) => Metric::named(it.name).unit,
         }
     }
 
@@ -77,7 +77,7 @@ impl<'a> Subject<'a> {
                 Some(bound? as f64 / scale)
             }),
             Self::Traffic(it) => [None, Some(it.at_most as f64)],
-            Self::Figure(it) => [it.at_least, it.at_most],
+            Self::Figure(_, it) => [it.at_least, it.at_most],
         }
     }
 
@@ -90,7 +90,9 @@ impl<'a> Subject<'a> {
             | ExpectKind::Coordinates { by: time, .. }
             | ExpectKind::ShutDown { by: time, .. } => Some(seconds(time)),
             ExpectKind::Query { within, .. } => within.map(seconds),
-            ExpectKind::NoFalseFailures
+            ExpectKind::Figure(_)
+            | ExpectKind::FaultBegins { .. }
+            | ExpectKind::NoFalseFailures
             | ExpectKind::ConvergedBy { .. }
             | ExpectKind::StateAt { .. }
             | ExpectKind::JoinedThenFailed { .. }

@@ -58,7 +58,9 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
             first::figure(&mut page, &picture);
         }
     }
-    first::warnings(&mut page, summary.root());
+    for it in &summary.datacenters {
+        super::wrong_verdicts::statement(&mut page, it, &format!(" in {}", it.scenario.name));
+    }
     if let Some(figure) = outages::figure(summary)
         && let Some(picture) = first::Picture::of(&figure, first::BELOW_TABLE)?
     {

@@ -138,7 +138,11 @@ fn one_event(
         title: format!("Event “{}” reaches the cluster", named(name)),
         subtitle: facts.setting(seeds),
         x,
-        y: Axis::percent("nodes that have the event"),
+        y: Axis::percent(if spreads.iter().any(|it| it.coalescing.is_some()) {
+            "nodes whose handlers have run"
+        } else {
+            "nodes that have the event"
+        }),
         curves,
         bands,
         marks: vec![
@@ -179,8 +183,10 @@ fn spread_curves(spreads: &[&EventSpread], x: &Axis, color: Color) -> (Vec<Curve
 }
 
 fn convergence_caption(facts: &Facts, spreads: &[&EventSpread], is_compared: bool) -> String {
-    let mut text = String::from(
-        "The line is the share of nodes that have received the event, by the time since it was sent",
+    let is_coalesced = spreads.iter().any(|it| it.coalescing.is_some());
+    let what = if is_coalesced { "run their handlers for the coalesced" } else { "received the" };
+    let mut text = format!(
+        "The line is the share of nodes that have {what} event, by the time since it was sent"
     );
     if spreads.len() > 1 {
         text.push_str(&format!(

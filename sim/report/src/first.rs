@@ -12,7 +12,7 @@ use super::figures::Figure;
 use super::markup::Page;
 use super::missed::Missed;
 use super::split_checks::{self, Checks};
-use super::{Configuration, ReportError, keys, latency, servers, split, zones};
+use super::{Configuration, ReportError, keys, latency, servers, split, wrong_verdicts, zones};
 
 /// The style of several pictures in one place.
 pub(super) const TABS: &str = include_str!("../assets/tabs.css");
@@ -93,7 +93,9 @@ pub(super) fn screen(
     status(page, pool, configuration);
     missed.iter().for_each(|it| it.statement(page, ""));
     missed_under_serf(page, pool);
-    warnings(page, pool);
+    if zones::measured(pool).is_some() {
+        wrong_verdicts::statement(page, pool, "");
+    }
     // There is room for one of these above the picture, unless a missed expectation takes it. The others follow the picture.
     let (writes, checks) = (zones::measured(pool), Checks::of(pool));
     let overview = |page: &mut Page| match (writes, &checks) {
@@ -133,13 +135,6 @@ fn is_healthy(pool: &PoolSummary<'_>) -> bool {
     let shown = pool.writes.as_ref().zip(pool.shown_index()).and_then(|(it, at)| it.seeds.get(at));
     pool.outcome.invariants.iter().all(|it| it.fail == 0)
         && (!zones::has_faults(pool.scenario) || shown.is_some_and(|it| it.impact.is_unharmed()))
-}
-
-/// The warning that the seeds share their draws, which limits what the verdict says.
-pub(super) fn warnings(page: &mut Page, pool: &PoolSummary<'_>) {
-    if let Some(text) = &pool.warning {
-        page.element("p class=\"warning\"", &format!("Warning: {text}"));
-    }
 }
 
 fn tabs(page: &mut Page, pictures: &[Picture]) {

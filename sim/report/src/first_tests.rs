@@ -81,7 +81,7 @@ fn an_update_tells_how_many_are_away_at_a_time() {
     result.false_failures.clear();
     let said = said(&answers(&update, &[result]));
     assert_eq!(said[0], "3 of 9 nodes down at the same time, at most");
-    assert_eq!(said[1], "0 false positives: verdicts that a live, reachable node had failed");
+    assert_eq!(said[1], "0 wrong verdicts that a running node had failed");
 }
 
 #[test]

@@ -56,6 +56,7 @@ pub mod terminal;
 mod timeline;
 pub mod why;
 mod writes;
+mod wrong_verdicts;
 mod zones;
 
 use std::path::{Path, PathBuf};

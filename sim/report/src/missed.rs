@@ -101,7 +101,7 @@ impl<'a> Missed<'a> {
                 &[latency::STEM]
             }
             Subject::Objective(_) => &[zones::STEM],
-            Subject::Traffic(_) | Subject::Figure(_) => &[TRAFFIC],
+            Subject::Traffic(_) | Subject::Figure(..) => &[TRAFFIC],
         };
         let is_drawn =
             |stem: &&&str| figures.iter().any(|it| it.stem == **stem && it.chart.is_some());
@@ -165,11 +165,11 @@ impl<'a> Missed<'a> {
     fn traffic(&self) -> Option<Figure> {
         let after = match self.subject {
             Subject::Traffic(it) => seconds(it.after),
-            Subject::Figure(it) if it.name == SERVER_PEAK.key => 0.0,
+            Subject::Figure(_, it) if it.name == SERVER_PEAK.key => 0.0,
             Subject::Gossip(_)
             | Subject::Failover(_)
             | Subject::Objective(_)
-            | Subject::Figure(_) => return None,
+            | Subject::Figure(..) => return None,
         };
         let (scenario, index) = (self.pool.shown_scenario(), self.pool.shown_index()?);
         let (seed, peaks) = (self.pool.results[index].seed, self.pool.server_peaks.get(index)?);
@@ -229,7 +229,7 @@ impl<'a> Missed<'a> {
                 pool.results[seed].verdicts.get(index)?.at.map(seconds)
             }
             Subject::Traffic(it) => Some(it.peak(pool.server_peaks.get(seed)?) as f64),
-            Subject::Figure(it) => pool.values[seed].get(Metric::named(it.name)),
+            Subject::Figure(_, it) => pool.values[seed].get(Metric::named(it.name)),
         }
     }
 
@@ -306,7 +306,9 @@ const fn charts_of_gossip(kind: &ExpectKind) -> &'static [&'static str] {
         | ExpectKind::StateAt { .. }
         | ExpectKind::Status { .. }
         | ExpectKind::JoinedThenFailed { .. } => &[split::STEM, missing::STEM, "view"],
-        ExpectKind::Keys { .. }
+        ExpectKind::Figure(_)
+        | ExpectKind::FaultBegins { .. }
+        | ExpectKind::Keys { .. }
         | ExpectKind::Tags { .. }
         | ExpectKind::ShutDown { .. }
         | ExpectKind::Queues { .. }

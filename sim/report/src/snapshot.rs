@@ -9,7 +9,7 @@ use uwasa_core::text::shown;
 use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::metric_table::{BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk};
 use uwasa_sim_engine::results::metrics::impact::Reading;
-use uwasa_sim_engine::results::outcome::{InvariantOutcome, Outcome, Quantiles};
+use uwasa_sim_engine::results::outcome::{ExpectOutcome, InvariantOutcome, Outcome, Quantiles};
 use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::{Measure, in_zone};
 
@@ -43,13 +43,25 @@ pub fn text(summary: &Summary<'_>) -> String {
     for pool in &summary.datacenters {
         let indent = if summary.wan.is_some() { "    " } else { "  " };
         lines.extend(summary.wan.as_ref().map(|_| format!("  {DATACENTER}{}", pool.scenario.name)));
-        let expects = pool.outcome.expects.iter().map(|it| {
+        let expects = expectations(pool).map(|it| {
             let verdict = if it.met { "met" } else { "MISSED" };
             format!("{verdict} ({} of {}): {}", it.held, it.seeds, it.expected)
         });
         lines.extend(expects.chain(figures(pool)).map(|line| format!("{indent}{line}")));
     }
     lines.iter().map(|line| shown(line, "").into_owned() + "\n").collect()
+}
+
+/// Stored files list the bounds on figures last, and lack the expectations that faults imply. So only a missed one is listed.
+fn expectations<'a>(pool: &'a PoolSummary<'_>) -> impl Iterator<Item = &'a ExpectOutcome> {
+    [false, true].into_iter().flat_map(move |is_figure| {
+        let listed = pool.outcome.expects.iter().enumerate().filter(move |(index, outcome)| {
+            let expect = pool.scenario.expects.get(*index);
+            expect.is_some_and(|it| it.figure().is_some()) == is_figure
+                && !(outcome.met && expect.is_some_and(|it| it.is_implied()))
+        });
+        listed.map(|(_, outcome)| outcome)
+    })
 }
 
 fn invariants(outcome: &Outcome) -> Vec<String> {

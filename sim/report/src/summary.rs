@@ -159,6 +159,8 @@ fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
             locks_lost: locks(pool.scenario, &it.impact),
             lock_overlaps: super::overlaps::json(pool.scenario, &it.impact),
         }),
+        paused_verdicts [if !result.membership.paused_verdicts.is_empty()]:
+            result.membership.paused_verdicts.values().sum::<u64>(),
         false_failures_listed: Vec::from_iter(result.false_failures.iter().take(LISTED).map(|it| object! {
             at_s: seconds(it.at),
             observer: &it.observer,
@@ -219,6 +221,11 @@ fn event(event: &EventSpread, reachable: Option<&Replies>, is_held_back: bool) -
         t95_s: time(950),
         t99_s: time(990),
         t100_s: time(1_000),
+        coalesced [if event.coalescing.is_some()]: event.coalescing.as_ref().map(|it| object! {
+            received_t100_s [if it.received.is_some()]:
+                it.received.as_ref().and_then(|it| reached(it, event.audience, 1_000)).map(seconds),
+            replaced: it.replaced,
+        }),
     }
 }
 

@@ -1,4 +1,4 @@
-//! `draw_per_seed`: whether each seed draws its own phases and victims for the faults with a random `cycle`.
+//! Each seed draws its own phases and victims for the faults with a random `cycle`, unless the file has `draw_per_seed = false`.
 //!
 //! The parser expands a `cycle` into one fault for each phase, and validates the rest of the file against them. A seed therefore
 //! gets its own faults by parsing the file again with another key for the RNG.
@@ -52,25 +52,21 @@ impl Chance {
         self.sampled.set(Some(xxh3_64_with_seed(distribution.as_bytes(), before)));
     }
 
-    /// Marks a parsed pool. With the key, the distributions are part of its hash, because one sample does not identify them.
+    /// Marks a parsed pool. If each seed draws, the distributions are part of its hash, because one sample does not identify them.
     pub(crate) fn mark(&self, pool: &mut Scenario, is_per_seed: bool, source: Source<'_>) {
-        let Some(sampled) = self.sampled.get() else { return };
-        pool.draws = if is_per_seed {
+        if let Some(sampled) = self.sampled.get().filter(|_| is_per_seed) {
             pool.config_hash ^= sampled;
-            Draws::PerSeed(Arc::new((source.text.into(), source.sets.into())))
-        } else {
-            Draws::Shared
-        };
+            pool.draws = Draws::PerSeed(Arc::new((source.text.into(), source.sets.into())));
+        }
     }
 }
 
 /// What the faults of a pool leave to chance.
 #[derive(Clone, Debug, Default)]
 pub enum Draws {
+    /// All seeds have the same faults.
     #[default]
     Nothing,
-    /// All seeds get the same sample.
-    Shared,
     /// The faults are a sample that no seed runs. Holds the text of the file and the `--set` values.
     PerSeed(Arc<(String, Vec<String>)>),
     /// The faults are those of one seed. The note says why they are not its first draw.
@@ -85,7 +81,7 @@ impl Spec {
     pub fn for_seed(&self, seed: u64) -> Cow<'_, Self> {
         let origin = self.pools().find_map(|it| match &it.draws {
             Draws::PerSeed(origin) => Some(origin),
-            Draws::Nothing | Draws::Shared | Draws::Drawn { .. } => None,
+            Draws::Nothing | Draws::Drawn { .. } => None,
         });
         let Some((text, sets)) = origin.map(|it| &**it) else { return Cow::Borrowed(self) };
         let source = Source { text, file: &self.root().file, sets };
@@ -116,17 +112,6 @@ impl Spec {
     #[must_use]
     pub fn draws_per_seed(&self) -> bool {
         self.pools().any(Scenario::draws_per_seed)
-    }
-
-    /// The warning for a scenario that leaves something to chance, and gives all seeds the same sample.
-    #[must_use]
-    pub fn shared_draws_warning(&self) -> Option<String> {
-        self.pools().any(|it| matches!(it.draws, Draws::Shared)).then(|| {
-            format!(
-                "all seeds get the same random phases and victims, so they test only one draw. Add `{KEY} = true` at the \
-                 top of the file to give each seed its own."
-            )
-        })
     }
 }
 
@@ -178,29 +163,26 @@ mod tests {
     }
 
     #[test]
-    fn each_seed_draws_its_own_faults_only_with_the_key() {
+    fn each_seed_draws_its_own_faults_unless_the_key_is_false() {
         let hangs = "servers = 3\nfault = [{ at = '1s', hang_disk = 'host1..host3', cycle = { on = '1s', off = '1s', pick = 1 } }]";
         let halves = "fault = [{ at = '1s', partition = [0.5, 0.5], cycle = { on = '1s', off = '1s', shuffle = true } }]";
         for rest in [PAUSES, hangs, halves] {
-            let (shared, own) = (spec(rest), spec(&format!("{KEY} = true\n{rest}")));
+            let (shared, own) = (spec(&format!("{KEY} = false\n{rest}")), spec(rest));
             assert_eq!(faults(&shared, 1), faults(&shared, 2));
-            assert!(shared.shared_draws_warning().is_some_and(|it| it.contains(KEY)));
             assert_ne!(faults(&own, 1), faults(&own, 2));
             assert_eq!(faults(&own, 1), faults(&own, 1));
-            assert_eq!(own.shared_draws_warning(), None);
             assert_ne!(own.root().config_hash, shared.root().config_hash);
             assert_eq!(own.root().config_hash, own.for_seed(7).root().config_hash);
         }
     }
 
     #[test]
-    fn a_cycle_that_draws_nothing_gets_no_warning_and_keeps_its_hash() {
+    fn a_cycle_that_draws_nothing_keeps_its_hash() {
         for cycle in ["", ", each = true", ", pick = 6"] {
             let rest = format!(
                 "fault = [{{ at = '1s', crash = '*', cycle = {{ on = '1s', off = '2s'{cycle} }} }}]"
             );
-            let (shared, own) = (spec(&rest), spec(&format!("{KEY} = true\n{rest}")));
-            assert_eq!(shared.shared_draws_warning(), None, "{cycle}");
+            let (shared, own) = (spec(&format!("{KEY} = false\n{rest}")), spec(&rest));
             assert_eq!(own.root().config_hash, shared.root().config_hash, "{cycle}");
         }
     }

@@ -13,8 +13,7 @@ use super::select::Names;
 use super::units::{PPM, format_duration};
 use super::{objective, servers};
 use crate::fault::last_fault;
-use crate::{Expect, ExpectKind, Fault, FaultKind, Nanos, NodeIndex, Work, WorkKind};
-use figure::FigureBound;
+use crate::{Expect, ExpectKind, Fault, FaultKind, Nanos, NodeIndex, ONE_SEED_PPM, Work, WorkKind};
 
 const KINDS: [&str; 17] = [
     "event_coverage",
@@ -55,29 +54,37 @@ pub(super) struct Around<'a> {
     pub(super) complete: bool,
 }
 
-#[derive(Default)]
-pub(super) struct Expected {
-    pub(super) expects: Vec<Expect>,
-    pub(super) figure_bounds: Vec<FigureBound>,
-}
-
-/// Reads all `[[expect]]` blocks, in order of the file.
+/// Reads all `[[expect]]` blocks, in order of the file, and adds the expectations that faults imply.
 pub(super) fn read(
     root: &mut Table<'_>,
     around: &Around<'_>,
+    servers: Option<&servers::Servers>,
     problems: &mut Problems<'_>,
-) -> Expected {
-    let Some(field) = root.field("expect") else { return Default::default() };
-    let mut all = Expected::default();
-    for field in field.list("[[expect]] blocks", problems).unwrap_or_default() {
+) -> Vec<Expect> {
+    let blocks = root.field("expect").and_then(|it| it.list("[[expect]] blocks", problems));
+    let mut all = Vec::new();
+    for field in blocks.unwrap_or_default() {
         if is_of_servers(&field) {
             continue;
         }
         let table = field.table("an [[expect]] block", problems);
-        let expect = table.and_then(|it| read_one(it, &mut all.figure_bounds, around, problems));
-        all.expects.extend(expect);
+        all.extend(table.and_then(|it| read_one(it, around, problems)));
     }
+    let aimed = servers.into_iter().flat_map(|it| &it.aimed_faults);
+    all.extend(aimed.map(|it| fault_begins(it.fault, around.faults)));
     all
+}
+
+/// What a fault with `when` implies: a scenario in which it never begins has not tested what it describes.
+fn fault_begins(fault: u32, faults: &[Placed<Fault>]) -> Expect {
+    Expect {
+        line: faults[fault as usize].place.line(),
+        reason: "A fault that never begins tests nothing. Add what causes its trigger, or let it wait for longer.".into(),
+        seeds_ppm: ONE_SEED_PPM,
+        kind: ExpectKind::FaultBegins { fault },
+        of_reachable: false,
+        after_last_fault: false,
+    }
 }
 
 /// Whether a block expects something of servers, and nothing else: it is read with them.
@@ -88,7 +95,6 @@ pub(super) fn is_of_servers(field: &Field<'_>) -> bool {
 
 fn read_one(
     mut table: Table<'_>,
-    figure_bounds: &mut Vec<FigureBound>,
     around: &Around<'_>,
     problems: &mut Problems<'_>,
 ) -> Option<Expect> {
@@ -131,12 +137,7 @@ fn read_one(
             around.names.select(&field, problems).map(|nodes| ExpectKind::Up { nodes })
         }
         Some(("joined_then_failed", field)) => joined_then_failed(&field, around, problems),
-        Some(("figure", field)) => {
-            let (reason, seeds_ppm) = (reason.unwrap_or_default().into(), seeds_ppm.unwrap_or(PPM));
-            let bound = figure::read(&field, problems);
-            figure_bounds.extend(bound.map(|it| FigureBound { line, reason, seeds_ppm, ..it }));
-            None
-        }
+        Some(("figure", field)) => figure::read(&field, problems).map(ExpectKind::Figure),
         Some(_) | None => None,
     };
     table.finish(&[], problems);

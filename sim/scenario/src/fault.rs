@@ -34,10 +34,11 @@ pub(super) struct Placed<T> {
 }
 
 /// Reads all `[[fault]]` blocks, and sorts them into `faults` by time. Their lists of nodes may hold placeholders for roles.
+/// `on_disk` is what a restarted process finds if its block has no key `snapshot`.
 pub(super) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
-    names: &Names,
+    (names, on_disk): (&Names, OnDisk),
     mut faults: Vec<Placed<Fault>>,
     chance: &Chance,
     problems: &mut Problems<'_>,
@@ -53,8 +54,9 @@ pub(super) fn read(
             field.refuse("`wipe` is for scenarios without servers: use `replace_server`", problems);
         }
         let table = field.table("a [[fault]] block", problems);
-        let read =
-            table.and_then(|table| read_one(table, (block, chance), duration, names, problems));
+        let read = table.and_then(|table| {
+            read_one(table, (block, chance), duration, (names, on_disk), problems)
+        });
         let Some(all) = read else { continue };
         if all.first().is_none_or(|it| roles::check(it, &field, problems)) {
             let placed = |value| Placed { place: field.place(), path: field.path.clone(), value };
@@ -109,7 +111,7 @@ fn read_one(
     mut table: Table<'_>,
     block: (u64, &Chance),
     duration: Option<Nanos>,
-    names: &Names,
+    (names, on_disk): (&Names, OnDisk),
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Fault>> {
     let at = read_at(&mut table, duration, problems);
@@ -125,7 +127,7 @@ fn read_one(
         .and_then(|(name, field)| Some((Key::named(name)?, field)));
     let reboots = found.as_ref().is_some_and(|(key, _)| key.name == "crash")
         && (table.field("cycle").is_some() || ends.iter().any(Option::is_some));
-    let on_disk = if reboots { process::on_disk(&mut table, problems) } else { None };
+    let after_boot = if reboots { process::on_disk(&mut table, on_disk, problems) } else { None };
     let lasting = reboots || found.as_ref().is_none_or(|(key, _)| key.lasts);
     let cycle = if lasting { table.field("cycle") } else { None };
     let until = match ends {
@@ -138,7 +140,7 @@ fn read_one(
     let (mut kind, mut every) = (None, None);
     if let Some((key, field)) = &found {
         let (table, ends) = (&mut table, until.is_some() || cycle.is_some());
-        kind = (key.kind)(Block { field, table, names, ends }, problems);
+        kind = (key.kind)(Block { field, table, names, ends, on_disk }, problems);
         every = if matches!(key.name, "restart" | "crash") { table.field("every") } else { None };
     }
     let rhythm = cycle.map(|field| {
@@ -160,7 +162,7 @@ fn read_one(
         }
         (None, None) => vec![fault?],
     };
-    Some(if reboots { process::with_reboots(all, on_disk?, duration?) } else { all })
+    Some(if reboots { process::with_reboots(all, after_boot?, duration?) } else { all })
 }
 
 const HINTS: [(&str, &str); 10] = [

@@ -240,7 +240,7 @@ mod tests {
                 0x81ef_f85b_3d85_0271,
             ),
             (
-                "work = [{ at = '1s', event = 'e', coalesce = true }, { at = '2s', event = 'f' }, { at = '3s', join = 'host2', to = 'host1', replay = true }]",
+                "config.user_coalesce_period = '0s'\nwork = [{ at = '1s', event = 'e', coalesce = true }, { at = '2s', event = 'f' }, { at = '3s', join = 'host2', to = 'host1', replay = true }]",
                 0xa3a4_954c_c7cc_d7c9,
             ),
         ] {

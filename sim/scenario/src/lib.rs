@@ -227,6 +227,14 @@ pub struct Work {
     pub is_flagged: bool,
 }
 
+impl Work {
+    /// The name of its event, if receivers may coalesce that.
+    pub fn coalescable_event(&self) -> Option<&str> {
+        let WorkKind::Event { name, .. } = &self.kind else { return None };
+        self.is_flagged.then_some(name)
+    }
+}
+
 /// What the workload does.
 #[derive(Clone, Debug)]
 pub enum WorkKind {
@@ -340,6 +348,9 @@ pub enum KeyVerb {
     List,
 }
 
+/// The `seeds_ppm` of an expectation that one seed must meet. A run has at most a million seeds.
+pub const ONE_SEED_PPM: u32 = 1;
+
 /// One expectation.
 #[derive(Clone, Debug)]
 pub struct Expect {
@@ -357,9 +368,28 @@ pub struct Expect {
     pub after_last_fault: bool,
 }
 
+impl Expect {
+    /// Its bounds, if it is about an entry of the table of metrics.
+    pub const fn figure(&self) -> Option<&FigureBound> {
+        if let ExpectKind::Figure(bound) = &self.kind { Some(bound) } else { None }
+    }
+
+    /// Whether a fault implies it, so that the file has no `[[expect]]` block for it.
+    pub const fn is_implied(&self) -> bool {
+        matches!(self.kind, ExpectKind::FaultBegins { .. })
+    }
+}
+
 /// What must hold.
 #[derive(Clone, Debug)]
 pub enum ExpectKind {
+    /// An entry of the table of metrics is within its bounds.
+    Figure(FigureBound),
+    /// A fault with `when` gets its trigger and begins.
+    FaultBegins {
+        /// Its position in `Scenario::faults`.
+        fault: u32,
+    },
     /// The named event has reached `coverage_ppm` of the nodes that live then, `within` of being sent.
     EventCoverage {
         /// Event name.

@@ -7,7 +7,6 @@ use uwasa_core::collections::{CollectTree as _, Order as _};
 
 use super::document::{self, Item, Value};
 use super::draws::{self, Attempt, Chance};
-use super::expect::Expected;
 use super::fault::{self, Placed};
 use super::federation::{self, Part};
 use super::field::{Field, Table};
@@ -54,7 +53,8 @@ impl Spec {
         let build = |part: &Part, problems: &mut Problems<'_>| {
             let chance = Chance::new(attempt, &part.path);
             let mut table = part.field().table("a table", problems)?;
-            let is_per_seed = flag(&mut table, draws::KEY, problems);
+            let is_per_seed =
+                table.field(draws::KEY).and_then(|it| it.boolean(problems)) != Some(false);
             let compare_with_serf = flag(&mut table, "compare_with_serf", problems);
             let mut pool = build(part, table, source, &chance, problems)?;
             pool.compare_with_serf = compare_with_serf;
@@ -122,7 +122,8 @@ fn build(
     let mut settings = settings::read(&mut table, problems);
     let network = network::read(&mut table, &regions, problems);
     let start = start::read(&mut table, duration, &names, &mut script, problems);
-    let faults = fault::read(&mut table, duration, &names, arrivals.crashes, chance, problems);
+    let hosts = (&names, settings.on_disk());
+    let faults = fault::read(&mut table, duration, hosts, arrivals.crashes, chance, problems);
     let drawn = (&faults[..], chance);
     let servers = servers::read(&mut table, duration, &names, &specs, drawn, federation, problems);
     settings.keep_snapshots(&faults, problems);
@@ -130,6 +131,7 @@ fn build(
     settings.check_names(&specs, problems);
     let around = work::Around { duration, names: &names, specs: &specs, config: &settings.config };
     let workload = work::read(&mut table, &around, arrivals.leaves, problems);
+    settings.coalesce_events(&workload, servers.is_some(), problems);
     let script = script.finish(servers.is_some(), problems);
     if let Start::Warm = start {
         let members = specs.partition_point(|spec| spec.claim.is_none());
@@ -141,11 +143,11 @@ fn build(
     let (names, config) = (&names, &settings.config);
     let around =
         expect::Around { duration, names, config, faults: &faults, workload: &workload, complete };
-    let Expected { expects, figure_bounds } = expect::read(&mut table, &around, problems);
+    let expects = expect::read(&mut table, &around, servers.as_ref(), problems);
     let unchecked = unchecked(&mut table, problems);
     table.finish(&TOP_HINTS, problems);
     settings.let_keep_serf_rules(&like_serf);
-    let mut scenario = Scenario {
+    let scenario = Scenario {
         name: source.file.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
         file: source.file.to_owned(),
         title: title?.trim().into(),
@@ -159,7 +161,6 @@ fn build(
         expects,
         unchecked,
         series_bucket: series_bucket?,
-        figure_bounds,
         has_token_clients: servers.as_ref().is_some_and(|it| !it.tokens.is_empty()),
         servers: servers.map(Into::into),
         joins_any_seed: settings.joins_any_seed,
@@ -170,8 +171,7 @@ fn build(
         script,
         ..Scenario::new(specs, settings.config.clone(), network, duration?)
     };
-    scenario.config_hash = hash::config_hash(&scenario);
-    Some(scenario)
+    Some(Scenario { config_hash: hash::config_hash(&scenario), ..scenario })
 }
 
 fn duration(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Nanos> {

@@ -8,8 +8,8 @@ use uwasa_core::config::Config;
 
 use crate::draws::Draws;
 use crate::{
-    Claim, Claimed, Effect, Expect, Fault, FaultKind, FigureBound, Nanos, Network, NodeIndex,
-    NodeSpec, Script, Servers, Source, Start, Work, named, sampling, short_names,
+    Claim, Claimed, Effect, Expect, Fault, FaultKind, Nanos, Network, NodeIndex, NodeSpec, Script,
+    Servers, Source, Start, Work, named, sampling, short_names,
 };
 
 /// One gossip pool of a validated scenario, with the cluster that runs on it: a datacenter, or the WAN pool.
@@ -47,10 +47,8 @@ pub struct Scenario {
     pub faults: Vec<Fault>,
     /// Workload in order of time.
     pub workload: Vec<Work>,
-    /// Expectations in order of the file.
+    /// Expectations in order of the file, and then those that faults imply. The verdicts about servers follow theirs.
     pub expects: Vec<Expect>,
-    /// The expectations on metrics, in order of the file. Their verdicts follow those of `expects` and of the servers.
-    pub figure_bounds: Vec<FigureBound>,
     /// Names of the invariants that this scenario breaks on purpose.
     pub unchecked: Vec<String>,
     /// Width of one bucket of the bytes-per-node time series.
@@ -101,7 +99,6 @@ impl Scenario {
             faults: Vec::new(),
             workload: Vec::new(),
             expects: Vec::new(),
-            figure_bounds: Vec::new(),
             unchecked: Vec::new(),
             series_bucket: duration,
             servers: None,
@@ -181,11 +178,21 @@ impl Scenario {
         }
     }
 
-    /// The number of its `[[expect]]` blocks.
+    /// The number of its expectations, and so of the verdicts of a run.
     pub fn expectations(&self) -> usize {
         let of_servers =
             |it: &Servers| it.expects.len() + it.objectives.len() + it.traffic_bounds.len();
-        self.expects.len() + self.servers().map_or(0, of_servers) + self.figure_bounds.len()
+        self.expects.len() + self.servers().map_or(0, of_servers)
+    }
+
+    /// Whether nodes hold coalescable events back before their handlers run.
+    pub fn has_coalescer(&self) -> bool {
+        !self.config.user_coalesce_period.min(self.config.user_quiescent_period).is_zero()
+    }
+
+    /// Whether nodes hold back an event of the workload that has this name.
+    pub fn coalesces(&self, event: &str) -> bool {
+        self.has_coalescer() && self.workload.iter().any(|it| it.coalescable_event() == Some(event))
     }
 
     /// Whether `unchecked` does not name this invariant.

@@ -15,7 +15,7 @@ use super::document::Value as Written;
 use super::fault::Placed;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
-use crate::{Claimed, Fault, FaultKind, NodeSpec, retired};
+use crate::{Claimed, Fault, FaultKind, NodeSpec, OnDisk, Work, retired};
 
 /// Keys that people look for here and that live elsewhere.
 const HINTS: [(&str, &str); 4] = [
@@ -24,6 +24,9 @@ const HINTS: [(&str, &str); 4] = [
     ("keyring", "write encrypt = \"…\" with a key in base64 or hexadecimal"),
     ("fanout", "the fanout is called `gossip_nodes`"),
 ];
+
+/// How long `serf` collects coalescable events at most, and the quiet time that ends the wait earlier.
+const AGENT_COALESCING: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(1)];
 
 /// The settings, and where those were written that depend on the rest of the scenario.
 pub(super) struct Settings {
@@ -37,6 +40,11 @@ pub(super) struct Settings {
 }
 
 impl Settings {
+    /// What a restarted agent finds of its snapshot, unless the fault says what has become of the file.
+    pub(super) fn on_disk(&self) -> OnDisk {
+        if self.config.snapshot { OnDisk::Kept } else { OnDisk::None }
+    }
+
     /// A restart that keeps its state needs a snapshot to keep it in.
     pub(super) fn keep_snapshots(&mut self, faults: &[Placed<Fault>], problems: &mut Problems<'_>) {
         let keeps = |fault: &&Placed<Fault>| !fault.value.kind.snapshots_of().is_empty();
@@ -54,6 +62,34 @@ impl Settings {
             );
         }
         let options = Options { snapshot: true, ..Options::clone(&self.config) };
+        let config = validated(options, self.place, &self.places, problems);
+        self.config = Arc::new(config.with_rules(*self.config.rules()));
+    }
+
+    /// Every `serf` agent has a coalescer, so a coalescable event gets the agent's periods unless the file gives its own.
+    /// `consul` has none.
+    pub(super) fn coalesce_events(
+        &mut self,
+        work: &[Placed<Work>],
+        has_servers: bool,
+        problems: &mut Problems<'_>,
+    ) {
+        if has_servers || !work.iter().any(|it| it.value.coalescable_event().is_some()) {
+            return;
+        }
+        let mut options = Options::clone(&self.config);
+        let periods = [
+            ("user_coalesce_period", &mut options.user_coalesce_period),
+            ("user_quiescent_period", &mut options.user_quiescent_period),
+        ];
+        for ((key, period), of_agent) in periods.into_iter().zip(AGENT_COALESCING) {
+            if self.places.iter().all(|(written, _)| *written != key) {
+                *period = of_agent;
+            }
+        }
+        if options.user_coalesce_period.is_zero() {
+            return;
+        }
         let config = validated(options, self.place, &self.places, problems);
         self.config = Arc::new(config.with_rules(*self.config.rules()));
     }

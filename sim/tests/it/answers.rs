@@ -254,20 +254,18 @@ expect = [
 }
 
 #[test]
-fn the_terminal_and_the_report_count_false_positives_alike() {
+fn the_terminal_and_the_report_count_wrong_verdicts_alike() {
     let scenario = "nodes = 20\nseeds = 2\nduration = \"60s\"\nconfig.rules = \"serf\"\n\
                     fault = [{ at = \"5s\", for = \"25s\", partition = \"host7\" }]";
     let case = Case::new("false-positives", scenario);
     let printed = case.sim(0, "run s.toml");
     let figures = &case.summary()["over_seeds"];
-    let count = number(&figures["false_failures"]["max"]);
+    let runs = case.summary()["runs"].as_array().expect("runs").clone();
+    let count: f64 = runs.iter().map(|it| number(&it["false_failures"])).sum();
     assert!(number(&figures["false_failures_by_sick"]["max"]) > 0.0, "host7 is degraded");
-    let (_, rest) = printed.split_once(&format!("false positives  {count} ")).expect(&printed);
+    let (_, rest) = printed.split_once(&format!("wrong verdicts   {count} in ")).expect(&printed);
     let details = rest.lines().next().expect("a line");
-    assert_in_order(
-        &case.first_screen(),
-        &[&format!("<b>{count}</b>"), "false positives", details],
-    );
+    assert_in_order(&case.first_screen(), &[&format!("<b>{count}</b>"), "wrong verdicts", details]);
 }
 
 #[test]

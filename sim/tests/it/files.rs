@@ -131,9 +131,11 @@ fn a_snapshot_and_a_sweep_with_a_retired_key_say_so_once() {
 
 #[test]
 fn stored_files_of_every_version_are_read() {
-    let capsule = fs::read_to_string(stored("capsule-1.toml")).expect("a capsule");
-    let capsule = Capsule::parse(&capsule).expect("a capsule of format 1");
-    assert_eq!((capsule.seed, capsule.invariant.as_str()), (7, "convergence"));
+    for name in ["capsule-1.toml", "capsule-2.toml"] {
+        let capsule = fs::read_to_string(stored(name)).expect("a capsule");
+        let capsule = Capsule::parse(&capsule).expect(name);
+        assert_eq!((capsule.seed, capsule.invariant.as_str()), (7, "convergence"));
+    }
     let history = fs::read(stored("history-1.json.gz")).expect("a history");
     assert_eq!(
         Document::from_bytes(&history).expect("a history of format 1").names,
@@ -198,8 +200,7 @@ fn a_summary_keeps_every_key_that_a_reader_may_know() {
 #[test]
 fn files_of_a_later_version_say_so_whatever_else_is_new_in_them() {
     let dir = folder("files-later");
-    let later = "written by a later version of sim (format 2, this one reads 1): update sim";
-    let capsule = "[capsule]\nformat = 2\nshape = \"round\"\n";
+    let capsule = "[capsule]\nformat = 3\nshape = \"round\"\n";
     fs::write(dir.join("capsule.toml"), capsule).expect("a capsule");
     fs::create_dir(dir.join("sweep")).expect("a folder");
     fs::write(dir.join("sweep/sweep.json"), "{\"schema\":2,\"points\":[]}\n").expect("a sweep");
@@ -215,7 +216,12 @@ fn files_of_a_later_version_say_so_whatever_else_is_new_in_them() {
         &["why", "sweep", "host1", "host2"],
     ] {
         let error = refused(&dir, args);
-        assert!(error.contains(later), "{args:?}: {error}");
+        let known = if args[1] == "capsule.toml" { 2 } else { 1 };
+        let later = format!(
+            "written by a later version of sim (format {}, this one reads {known}): update sim",
+            known + 1
+        );
+        assert!(error.contains(&later), "{args:?}: {error}");
     }
 }
 

@@ -115,6 +115,7 @@ fn spread(name: &str, nodes: u32, loss: f64, noise: &mut Noise) -> EventSpread {
         delays,
         by_push_pull: u32::from(straggles),
         packets_per_node: 4.7,
+        coalescing: None,
     }
 }
 
@@ -340,6 +341,7 @@ fn summary_of_a_tiny_run() {
             delays,
             by_push_pull: 0,
             packets_per_node: 4.5,
+            coalescing: None,
         }];
         result.departures = vec![Departure {
             node: "host3".into(),
@@ -368,7 +370,7 @@ fn same_input_same_bytes() {
     let (first, second) = (Folder::new("first"), Folder::new("second"));
     let one = write(&scenario, &results, &first);
     let two = write_timed(&scenario, &results, &timed, &second);
-    assert_eq!(one.len(), 14);
+    assert_eq!(one.len(), 20);
     for (one, two) in one.iter().zip(&two) {
         assert_eq!(one.file_name(), two.file_name());
         assert_eq!(fs::read(one).unwrap(), fs::read(two).unwrap(), "{}", one.display());
@@ -536,7 +538,7 @@ fn coordinates_are_drawn_where_they_were_measured() {
     }
     let folder = Folder::new("coordinates-files");
     let files = write(&scenario, &results, &folder);
-    assert_eq!(files.len(), 16);
+    assert_eq!(files.len(), 23);
     let svg = fs::read_to_string(folder.0.join("coordinates.svg")).unwrap();
     well_formed(&svg);
     for part in

@@ -62,8 +62,16 @@ fn a_short_split_that_went_well_opens_with_its_checks_and_no_alarm() {
     has(&it.said, &["yes each side kept its members no", "% of the pairs did", "late verdicts"]);
     let checks = ["Each side kept", "Each side noticed", "Each side delivered", "Nothing crossed"];
     has(&it.first_screen, &checks);
-    has(&it.first_screen, &["The sides merged", "% of the pairs did", "<b>0</b> false positives"]);
-    for alarm in ["never", "declared failed", "tag miss"] {
+    has(
+        &it.first_screen,
+        &[
+            "The sides merged",
+            "% of the pairs did",
+            "wrong verdicts",
+            "declared failed: hosts just after a cut had ended",
+        ],
+    );
+    for alarm in ["never", "while alive", "while reachable", "tag miss"] {
         assert!(!it.first_screen.contains(alarm), "{alarm}");
     }
 }

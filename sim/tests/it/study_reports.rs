@@ -212,12 +212,16 @@ fn a_terminal_gets_one_screen_in_colour_and_the_tables_only_on_request() {
 }
 
 #[test]
-fn seeds_that_share_their_random_faults_are_warned_of() {
-    let dir = with("shared", CRASH);
-    let cycle = "--set fault[0]={at='2s',for='20s',pause='*',cycle={on='1s',off='3s',pick=1}}";
-    let flags = format!("s.toml {cycle} --set expect=[] --out out");
-    for command in [format!("compare {flags} --set-b nodes=6"), format!("sweep {flags}")] {
-        has_in_order(&said(&dir, &command), &["warning:", "draw_per_seed"]);
-        has_in_order(&read(&dir, "out/report.html"), &["draw_per_seed"]);
-    }
+fn parts_that_count_other_nodes_are_not_one_sweep() {
+    let rest =
+        "title = 't'\nnodes = 3\nseeds = 2\nduration = '3s'\nwork = [{ at = '1s', event = 'e' }]
+        expect = [{ event_coverage = { event = 'e', within = '1s' } }]";
+    let dir = with("of-reachable", rest);
+    said(&dir, "sweep s.toml --shard 1/2 --out one");
+    let file = dir.join("s.toml");
+    let changed = read(&dir, "s.toml").replace("within", "of = 'reachable', within");
+    fs::write(file, changed).expect("a file");
+    said(&dir, "sweep s.toml --shard 2/2 --out two");
+    let merged = sim(&dir, &["merge", "one", "two", "--out", "all"]);
+    assert_eq!(merged.status.code(), Some(2));
 }

@@ -67,7 +67,7 @@ fn a_terminal_shows_the_answer_in_colour_unless_the_user_declines() {
         &brief,
         &["Uwasa's Serf's", "PASS event", "3/3 0/3", "Serf's rules: met in 0 of 3 seeds"],
     );
-    has_in_order(&brief, &["invariants held", "false positives 0", "report.html", "verdict: PASS"]);
+    has_in_order(&brief, &["invariants held", "wrong verdicts 0", "report.html", "verdict: PASS"]);
     let verbose = on_terminal(&dir, &["s.toml", "--no-report", "--verbose"], "1");
     for detail in ["config ", "engine events", "not exercised", "met in 3 of 3 seeds"] {
         assert!(verbose.contains(detail) && !brief.contains(detail), "{detail}:\n{verbose}{brief}");
@@ -126,21 +126,87 @@ fn the_result_under_the_rules_of_serf_is_in_every_output() {
 }
 
 #[test]
-fn seeds_that_share_their_draws_get_a_warning_and_the_key_ends_it() {
+fn each_seed_draws_its_own_faults_unless_the_file_asks_for_one_draw() {
     let dir = scenario("draws", PAUSES);
     let last_faults =
         |dir| Vec::from_iter((0..3).map(|seed| summary(dir)["runs"][seed]["departures"].clone()));
-    has_in_order(&piped(&dir, &[]), &["same random phases", "draw_per_seed = true"]);
-    has_in_order(&header(&dir), &["Warning", "draw_per_seed"]);
+    piped(&dir, &["--set", "draw_per_seed=false"]);
     let shared = last_faults(&dir);
-    let key = ["--set", "draw_per_seed=true"];
-    assert!(!piped(&dir, &key).contains("same random phases"));
+    piped(&dir, &[]);
     let own = last_faults(&dir);
     assert_eq!(shared[0][1]["at_s"], shared[1][1]["at_s"]);
     assert_ne!(own[0][1]["at_s"], own[1][1]["at_s"]);
     let hash = summary(&dir)["runs"][2]["trace_hash"].as_str().expect("a hash").to_owned();
-    let replayed = sim(&dir, &[&["replay", "s.toml", "--seed", "3"][..], &key].concat());
+    let replayed = sim(&dir, &["replay", "s.toml", "--seed", "3"]);
     has_in_order(&text(&replayed.stdout), &[&hash]);
+}
+
+#[test]
+#[cfg(unix)]
+fn a_host_that_is_evicted_while_paused_is_on_the_first_screen_also_with_servers() {
+    let pause = |length| {
+        format!(
+            "nodes = 6\nservers = 3\nduration = '20s'\nwork = [{{ at = '0s', put = 'k', every = '1s', from = 'host5' }}]
+            fault = [{{ at = '2s', for = '{length}', pause = 'host6' }}]\nexpect = [{{ no_false_failures = true }}]"
+        )
+    };
+    let dir = scenario("evicted", &pause("15s"));
+    let shown = on_terminal(&dir, &["s.toml"], "1");
+    has_in_order(&shown, &["wrong verdicts 5; declared failed: host6 while paused (5)"]);
+    has_in_order(&header(&dir), &["Wrong verdicts: 5", "host6 while paused"]);
+    let shown = on_terminal(&scenario("kept", &pause("500ms")), &["s.toml", "--no-report"], "1");
+    assert!(!shown.contains("wrong verdicts"), "{shown}");
+}
+
+#[test]
+fn a_coalesced_event_is_judged_when_its_handlers_run_and_is_not_lost() {
+    let rest = "nodes = 8\nduration = '9s'
+        work = [{ at = '1s', event = 'e', coalesce = true, payload = '{n}', every = '200ms', count = 3, from = 'host1' }]
+        expect = [{ event_coverage = { event = 'e', within = '2s' } }, { event_coverage = { event = 'e', within = '900ms' } }]";
+    let dir = scenario("coalesced", rest);
+    has_in_order(
+        &piped(&dir, &[]),
+        &[
+            "PASS event \"e\" reaches the handlers of 100 % of the nodes within 2 s",
+            "MISS event",
+            "3 sent, 0 lost, 2 replaced by a newer one; until all live nodes had it: median 0.00",
+            "until all handlers ran, which expectations judge: median 1.20",
+        ],
+    );
+    has_in_order(&header(&dir), &["until all handlers ran", "until every node received"]);
+    let at_once = piped(&dir, &["--no-report", "--set", "config.user_coalesce_period=0s"]);
+    assert!(at_once.contains("verdict: PASS") && !at_once.contains("handlers"), "{at_once}");
+}
+
+#[test]
+fn a_reboot_keeps_the_snapshot_that_the_settings_have() {
+    let rest = "nodes = 4\nduration = '60s'\nconfig.snapshot = true\nfault = [{ at = '5s', for = '15s', crash = 'host3' }]
+        work = [{ at = '10s', event = 'e', from = 'host1' }]\nexpect = [{ told_once = { event = 'e', nodes = 'host3' } }]";
+    let dir = scenario("reboot", rest);
+    has_in_order(&piped(&dir, &["--no-report"]), &["verdict: PASS"]);
+    for set in ["fault[0].snapshot=none", "config.snapshot=false"] {
+        has_in_order(&piped(&dir, &["--no-report", "--set", set]), &["verdict: FAIL"]);
+    }
+}
+
+#[test]
+fn a_fault_whose_trigger_came_in_no_seed_fails_the_run() {
+    let rest = "nodes = 3\nservers = 3\nseeds = 2\nduration = '8s'\nfault = [{ at = '3s', crash = 'follower', when = 'transfer' }]
+        expect = [{ figure = { name = 'flaps', at_most = 0 } }, { no_false_failures = true }]";
+    let dir = scenario("aimed", rest);
+    let missed =
+        "MISS the fault at 3 s with when = \"transfer\" begins in 0 of 2 seeds (one required)";
+    has_in_order(
+        &piped(&dir, &["--no-report"]),
+        &["PASS the figure", "PASS no live", missed, "verdict: FAIL"],
+    );
+    let cause = "work=[{ at = '4s', transfer_leader = 'follower' }]";
+    let said = piped(&dir, &["--no-report", "--set", cause, "--snapshot", "s.snap", "--bless"]);
+    has_in_order(&said, &["PASS the fault", "verdict: PASS"]);
+    // Stored snapshots have the figures last, and no line about a fault that has begun.
+    let snapshot = fs::read_to_string(dir.join("s.snap")).expect("a snapshot");
+    has_in_order(&snapshot, &["no live", "the figure flaps"]);
+    assert!(!snapshot.contains("begins"), "{snapshot}");
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn one_change_is_found_confirmed_on_other_seeds_and_written_for_the_agent() {
     let printed = said(&dir, 0, &format!("{tune} out --jobs 1"));
     has(&printed, &["set config.suspicion_mult = ", "(now 4)", "before: met in 0 of 8 seeds"]);
     has(&printed, &["With 1 change, every expectation is met, confirmed on 10 fresh seeds."]);
-    has(&printed, &["Each seed drew its own faults", "serf agent -config-file out/agent.json"]);
+    has(&printed, &["serf agent -config-file out/agent.json"]);
     let chosen = &parsed(&dir, "out/tune.json")["chosen"];
     let seeds = chosen["confirmation_seeds"].as_array().expect("seeds");
     assert!(seeds.len() == 10 && seeds.iter().all(|it| it.as_u64() > Some(10_200)), "{seeds:?}");
@@ -141,7 +141,10 @@ fn goals_that_conflict_are_named_and_no_configuration_is_left() {
     let tune = "tune s.toml --vary suspicion_mult=2,20 --confirm 2 --out out";
     said(&dir, 0, tune);
     let printed = said(&dir, 1, &format!("{tune} --set expect[1].detected.within=10s"));
-    has(&printed, &["These conflict", "host6 failed within 10 s; and the figure flaps"]);
+    has(
+        &printed,
+        &["These conflict", "the figure flaps is at most 0; and 100 % of the others mark host6"],
+    );
     has(&printed, &["The nearest candidates:\n  config.suspicion_mult=20\n    MISS  100 %"]);
     assert!(!dir.join("out/agent.json").exists() && !dir.join("out/tuned.toml").exists());
     has(&read(&dir, "out/report.html"), &["verdict miss", "These conflict"]);

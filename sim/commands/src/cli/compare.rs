@@ -195,7 +195,6 @@ fn write(
 }
 
 fn print_json(compared: &Compared, [a, b]: [Side<'_>; 2], console: &mut Console) {
-    compared.warning.iter().for_each(|it| console.error(it));
     let expectation = |pair: [Option<&Goal>; 2]| {
         let [a, b] = pair.map(|it| it.map(Goal::json));
         json!({ "a": a, "b": b })
@@ -242,5 +241,5 @@ fn both_sides(
         let paired = runs.into_iter().filter(|it| both.contains(&it.root().seed));
         paired.for_each(|run| side.add(&RunRow::of(spec, run)));
     }
-    Ok(Compared::new(compared, seeds, scenarios.iter().find_map(|it| it.shared_draws_warning())))
+    Ok(Compared::new(compared, seeds))
 }

@@ -200,9 +200,8 @@ fn ask(
             announce(files.parse(&text, file, &args.sets.sets), console)?;
         inputs.extend(files.sources.iter().map(|it| it.path.clone()).chain([file.clone()]));
         of_files = account.and_then(|it| it.agent.parse().ok());
-        let mut subject = Subject { text, file: file.clone(), sets, spec };
-        let remarks = Vec::from_iter(subject.draw_per_seed());
-        Written { subject, proof: None, confirmations: args.confirm.into(), remarks }
+        let subject = Subject { text, file: file.clone(), sets, spec };
+        Written { subject, proof: None, confirmations: args.confirm.into(), remarks: Vec::new() }
     } else {
         of_targets(args, console)?
     };

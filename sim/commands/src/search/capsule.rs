@@ -11,8 +11,8 @@ use uwasa_sim_scenario::{Nanos, Spec, format_duration};
 use crate::search::swarm::document::Document;
 use crate::search::swarm::trial::Failure;
 
-/// Version of the format.
-const FORMAT: u32 = 1;
+/// Version of the format. Format 1 has the same keys, but its scenario was written under other defaults.
+const FORMAT: u32 = 2;
 /// First line of every capsule.
 const HEAD: &str = "# A run that broke an invariant. See it again: sim replay FILE. Make it smaller: sim shrink FILE.";
 
@@ -119,7 +119,7 @@ impl Capsule {
         let syntax = |error: toml::de::Error| CapsuleError::Syntax(error.to_string());
         // A later version may have other keys.
         let Versioned { capsule: Version { format } } = toml::from_str(text).map_err(syntax)?;
-        if format != FORMAT {
+        if !(1..=FORMAT).contains(&format) {
             return Err(CapsuleError::Format(format));
         }
         let File { capsule: head } = toml::from_str(text).map_err(syntax)?;
@@ -137,7 +137,7 @@ impl Capsule {
             invariant: head.invariant,
             at: head.at,
             text: head.text,
-            scenario: head.scenario,
+            scenario: if format == 1 { with_former_defaults(head.scenario) } else { head.scenario },
         })
     }
 
@@ -172,6 +172,13 @@ impl Capsule {
     }
 }
 
+/// The scenario of a capsule of format 1, with the defaults of its time written out where today's differ.
+fn with_former_defaults(scenario: String) -> String {
+    let Ok(document) = Document::parse(&scenario) else { return scenario };
+    let explicit = document.with_plain_choices();
+    if explicit == document { scenario } else { explicit.render() }
+}
+
 /// How large a scenario text is: hosts, `[[fault]]` blocks, and virtual time; `None`: the parser refuses it.
 #[must_use]
 pub fn size(text: &str) -> Option<(usize, usize, Nanos)> {
@@ -201,15 +208,28 @@ mod tests {
     }
 
     #[test]
+    fn a_capsule_of_format_1_keeps_the_defaults_of_its_time() {
+        let scenario = "title = 't'\nnodes = 4\nduration = '9s'\nconfig.snapshot = true
+            fault = [{ at = '1s', crash = '*', cycle = { on = '1s', off = '1s', pick = 1 } }]
+            work = [{ at = '1s', event = 'e', coalesce = true }]";
+        for (format, is_new) in [("format = 1", false), ("format = 2", true)] {
+            let text = capsule(scenario).render().replace("format = 2", format);
+            let spec = Spec::of(&Capsule::parse(&text).expect("a capsule").scenario);
+            let keeps = spec.root().faults.iter().any(|it| !it.kind.snapshots_of().is_empty());
+            assert_eq!([spec.draws_per_seed(), keeps, spec.root().has_coalescer()], [is_new; 3]);
+        }
+    }
+
+    #[test]
     fn a_scenario_is_no_capsule_and_a_later_format_is_refused() {
         assert!(!Capsule::is_one("title = \"T\"\n"));
-        let text = capsule("").render().replace("format = 1", "format = 2\nphase = \"new\"");
+        let text = capsule("").render().replace("format = 2", "format = 3\nphase = \"new\"");
         let error = Capsule::parse(&text).expect_err("a later format");
-        assert_eq!(error, CapsuleError::Format(2));
+        assert_eq!(error, CapsuleError::Format(3));
         assert!(
             error
                 .to_string()
-                .contains("a later version of sim (format 2, this one reads 1): update")
+                .contains("a later version of sim (format 3, this one reads 2): update")
         );
     }
 }

@@ -30,6 +30,8 @@ pub use queries::{Asked, Queries};
 pub use reach::Reach;
 pub use series::{ByteSeries, Curve};
 
+use std::collections::BTreeMap;
+
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
@@ -97,6 +99,7 @@ pub struct Oracle {
     seen_since: Vec<Nanos>,
     false_failures: Vec<(Nanos, NodeIndex, NodeIndex)>,
     late_verdicts: LateVerdicts,
+    paused_verdicts: BTreeMap<NodeIndex, u64>,
     held_back: HeldBack,
     /// Per watched subject, what each observer saw.
     sightings: Vec<Option<Box<[Sighting]>>>,
@@ -140,6 +143,7 @@ impl Oracle {
             seen_since: Vec::new(),
             false_failures: Vec::new(),
             late_verdicts: LateVerdicts::default(),
+            paused_verdicts: BTreeMap::new(),
             held_back: HeldBack::default(),
             sightings: vec![None; count],
             shut_downs: Vec::new(),
@@ -400,7 +404,7 @@ impl Oracle {
             {
                 self.note_departure(observer, subject.0, MemberState::Left, world.fabric.now);
             }
-            Trace::EventAccepted { ltime, path } => self.events.accepted(ltime, path),
+            Trace::EventAccepted { ltime, path } => self.events.accepted(observer, ltime, path),
             Trace::QueryAccepted { .. } | Trace::QueryReplied { .. } => self.queries.trace(trace),
             Trace::Record { .. }
             | Trace::Accused { .. }
@@ -432,8 +436,8 @@ impl Oracle {
     }
 
     /// One input was handled completely: what it sent is known by now.
-    pub fn end_input(&mut self) {
-        self.events.end_input();
+    pub fn end_input(&mut self, now: Nanos, packets: u64) {
+        self.events.end_input(now, packets);
         self.queries.end_input();
     }
 
@@ -485,6 +489,11 @@ impl Oracle {
                         self.splits
                             .iter_mut()
                             .for_each(|it| it.on_false_verdict(observer, subject));
+                    } else if is_live[1]
+                        && !fabric.presence(subject).is_responsive()
+                        && fabric.topology.is_mutually_reachable(observer, subject)
+                    {
+                        *self.paused_verdicts.entry(subject).or_default() += 1;
                     }
                 }
             }

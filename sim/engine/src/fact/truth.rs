@@ -43,6 +43,8 @@ pub enum GroundTruth<'a> {
     },
     /// The roles in this fault were replaced by hosts.
     FaultResolved(u32),
+    /// The fault at this position of the scenario begins.
+    FaultBegan(u32),
     /// A node changes the state of a member, shows one as left, accepts an event or a query, or gets a reply.
     Trace {
         node: NodeIndex,
@@ -58,6 +60,9 @@ pub enum GroundTruth<'a> {
     EventIssued {
         from: NodeIndex,
         name: &'a str,
+        payload: &'a [u8],
+        /// The event is coalescable, and nodes have a coalescer.
+        is_coalesced: bool,
     },
     /// The sender gets the command. On a paused or slow host that is later than it was issued.
     EventSubmitted(u32),
@@ -65,6 +70,8 @@ pub enum GroundTruth<'a> {
     EventDone {
         from: NodeIndex,
         event: u32,
+        /// `None`: it was refused. 0: real agents have replaced it everywhere, so that none has shown its time.
+        ltime: Option<u64>,
     },
     EventDelivered {
         node: NodeIndex,

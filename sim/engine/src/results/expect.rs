@@ -135,7 +135,9 @@ impl Checks {
                 | ExpectKind::ToldOnce { .. }
                 | ExpectKind::Up { .. }
                 | ExpectKind::Coordinates { .. } => scenario.duration,
-                ExpectKind::EventCoverage { .. }
+                ExpectKind::Figure(_)
+                | ExpectKind::FaultBegins { .. }
+                | ExpectKind::EventCoverage { .. }
                 | ExpectKind::Query { .. }
                 | ExpectKind::Detected { .. } => continue,
             };
@@ -185,6 +187,15 @@ impl Checks {
                 && *query == asked.name
             {
                 self.add(Due { at, expect, item });
+            }
+        }
+    }
+
+    /// The fault at position `index` begins.
+    pub fn fault_began(&mut self, scenario: &Scenario, index: u32, at: Nanos) {
+        for (expect, spec) in scenario.expects.iter().enumerate() {
+            if matches!(spec.kind, ExpectKind::FaultBegins { fault } if fault == index) {
+                self.add(Due { at, expect, item: 0 });
             }
         }
     }
@@ -295,7 +306,9 @@ fn reaches_of(expect: usize, item: usize, evidence: Evidence<'_>) -> Vec<(&Reach
         ExpectKind::Detected { coverage_ppm, .. } => {
             vec![(&evidence.oracle.gone()[item].noticed, coverage_ppm)]
         }
-        ExpectKind::NoFalseFailures
+        ExpectKind::Figure(_)
+        | ExpectKind::FaultBegins { .. }
+        | ExpectKind::NoFalseFailures
         | ExpectKind::ConvergedBy { .. }
         | ExpectKind::StateAt { .. }
         | ExpectKind::JoinedThenFailed { .. }
@@ -318,7 +331,9 @@ fn unexercised(kind: &ExpectKind, evidence: Evidence<'_>) -> Verdict {
             format!("{} never {what}", evidence.name(*node))
         }
         ExpectKind::Query { query, .. } => serf::unexercised_query(query, evidence),
-        ExpectKind::NoFalseFailures
+        ExpectKind::FaultBegins { .. } => "it never began".into(),
+        ExpectKind::Figure(_)
+        | ExpectKind::NoFalseFailures
         | ExpectKind::ConvergedBy { .. }
         | ExpectKind::StateAt { .. }
         | ExpectKind::JoinedThenFailed { .. }
@@ -358,6 +373,12 @@ fn judge(due: Due, of_reachable: bool, evidence: Evidence<'_>, views: Views<'_>)
             judge_detection(&evidence.oracle.gone()[due.item], coverage_ppm, within, evidence)
         }
         ExpectKind::NoFalseFailures => judge_false_failures(evidence),
+        ExpectKind::FaultBegins { .. } => Verdict {
+            held: true,
+            measured: format!("it began at {}", nanos_text(due.at)),
+            at: None,
+        },
+        ExpectKind::Figure(_) => unreachable!("`figure_bounds` judges it after the run"),
         &ExpectKind::ConvergedBy { by } => judge_convergence(by, evidence),
         &ExpectKind::StateAt { observer, subject, state, at } => {
             judge_state(at, observer, subject, state, evidence, views)

@@ -17,8 +17,8 @@ use crate::check::oracle::Scalars;
 use crate::check::{Excuses, RareStates};
 
 pub use crate::check::oracle::measurements::{
-    Aftermath, ClusterSize, ConvergencePoint, CoordinateErrors, CoordinateSample, Departure,
-    EventSpread, FalseFailure, Membership, Progress, QuerySpread, Replies, Side, Split,
+    Aftermath, ClusterSize, Coalescing, ConvergencePoint, CoordinateErrors, CoordinateSample,
+    Departure, EventSpread, FalseFailure, Membership, Progress, QuerySpread, Replies, Side, Split,
     SplitHistory, SplitPoint,
 };
 pub use crate::check::{Invariant, Standing, Violation};

@@ -131,6 +131,12 @@ pub struct EventFigures {
     pub t100: Quantiles,
     /// Datagrams per node while it spread.
     pub packets_per_node: Quantiles,
+    /// Whether it is coalesced. The times above are then those until the nodes ran their handlers.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub coalesced: bool,
+    /// Time until all had a coalesced event, before their handlers ran. Real agents do not show it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub received_t100: Option<Quantiles>,
 }
 
 /// How one crash or leave was detected, over seeds. Times in seconds after it happened.
@@ -275,9 +281,8 @@ impl Outcome {
             .expects
             .iter()
             .enumerate()
-            .map(|(index, expect)| judge_expect(scenario, results, index, expect))
+            .map(|(index, expect)| judge_expect(scenario, results, values, index, expect))
             .chain(writes::judge(scenario, results, counts))
-            .chain(super::figure_bounds::outcomes(scenario, results, values))
             .collect();
         let invariants = invariants::judge(scenario, results);
         Self {
@@ -314,18 +319,24 @@ pub fn misses_allowed(seeds: usize, seeds_ppm: u32) -> usize {
 fn judge_expect(
     scenario: &Scenario,
     results: &[SeedResult],
+    values: &[Values],
     index: usize,
     expect: &Expect,
 ) -> ExpectOutcome {
     let counted = if expect.of_reachable { ", of those that the sender can reach" } else { "" };
-    let figures = measure(results, index, &expect.kind);
     let tally = tally(results, index, expect.seeds_ppm);
+    let (measured, figures) = if let Some(bound) = expect.figure() {
+        super::figure_bounds::measure(bound, index, results, values)
+    } else {
+        let figures = measure(results, index, &expect.kind);
+        (measured_in_words(results, index, figures.as_ref(), &expect.kind, tally.met), figures)
+    };
     ExpectOutcome {
         place: scenario.place(expect.line),
         expected: words::recovery_in_words(scenario, expect)
             .unwrap_or_else(|| expectation_in_words(scenario, &expect.kind) + counted),
         reason: expect.reason.clone(),
-        measured: measured_in_words(results, index, figures.as_ref(), &expect.kind, tally.met),
+        measured,
         figures,
         ..tally
     }
@@ -370,7 +381,9 @@ fn measure(results: &[SeedResult], index: usize, kind: &ExpectKind) -> Option<Qu
         ExpectKind::NoFalseFailures => Some(Quantiles::of(
             results.iter().map(|result| Some(count(result.false_failures.len()))),
         )),
-        ExpectKind::ConvergedBy { .. }
+        ExpectKind::Figure(_)
+        | ExpectKind::FaultBegins { .. }
+        | ExpectKind::ConvergedBy { .. }
         | ExpectKind::StateAt { .. }
         | ExpectKind::JoinedThenFailed { .. }
         | ExpectKind::Keys { .. }
@@ -492,6 +505,7 @@ mod tests {
                 delays: delays.to_vec(),
                 by_push_pull: 0,
                 packets_per_node: 1.0,
+                coalescing: None,
             }],
             bytes_per_node: vec![100.0, 300.0],
             verdicts: vec![Verdict {

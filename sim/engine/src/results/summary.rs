@@ -11,7 +11,7 @@ use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES,
 use super::metrics::impact::LostLock;
 use super::metrics::{Membership, Route, SeedResult};
 use super::outcome::{
-    ExpectOutcome, InvariantOutcome, Note, Outcome, Quantiles, RouteFigures, SizeFigures, Timing,
+    ExpectOutcome, InvariantOutcome, Outcome, Quantiles, RouteFigures, SizeFigures, Timing,
     WriteFigures, size_in_words,
 };
 use super::real::RealRuns;
@@ -50,8 +50,6 @@ pub struct PoolSummary<'a> {
     pub writes: Option<WriteFigures>,
     /// For each seed, the most bytes that one server sent in each second; empty unless an expectation bounds that.
     pub server_peaks: Vec<Vec<u64>>,
-    /// In the root pool, the warning that all seeds share their draws. It is among the notes too.
-    pub warning: Option<String>,
     /// The history of one seed.
     pub history: Option<Document>,
     /// `None`: the seeds were simulated.
@@ -78,12 +76,7 @@ impl<'a> Summary<'a> {
             pool.drawn = shown.and_then(|it| spec.for_seed(it.seed).pools().nth(index).cloned());
         }
         let routes = RouteFigures::all(&spec.datacenters, &routes_by_seed);
-        let mut summary = Self { spec, datacenters, wan, routes, routes_by_seed };
-        let root = summary.root_mut();
-        root.warning = spec.shared_draws_warning();
-        let note = root.warning.clone().map(|text| Note { text, first_seed: 0, seeds: 0 });
-        root.outcome.notes.splice(..0, note);
-        summary
+        Self { spec, datacenters, wan, routes, routes_by_seed }
     }
 
     /// The run of the seed at this position.
@@ -164,7 +157,6 @@ impl<'a> PoolSummary<'a> {
             under_serf,
             serf_expects: Vec::new(),
             server_peaks,
-            warning: None,
             outcome,
             excuses: excuses.shares(),
             undecided: excuses.undecided,
@@ -235,7 +227,15 @@ impl<'a> PoolSummary<'a> {
         let Self { outcome, results, writes, .. } = self;
         let shown = |why| move |seed| Shown { seed, why };
         let violating = outcome.invariants.iter().find_map(|it| Some(it.first.as_ref()?.seed));
-        let tolerated = results.iter().find(|it| it.verdicts.iter().any(|verdict| !verdict.held));
+        // A seed in which a fault with `when` did not begin has less to show than the others.
+        let is_implied =
+            |index: usize| self.scenario.expects.get(index).is_some_and(|it| it.is_implied());
+        let tolerated = results.iter().find(|it| {
+            it.verdicts
+                .iter()
+                .enumerate()
+                .any(|(index, verdict)| !verdict.held && !is_implied(index))
+        });
         let worst = || Some(results.get(writes.as_ref()?.worst_seed()?)?.seed);
         violating
             .map(shown("the first that violates it"))

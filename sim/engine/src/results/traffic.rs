@@ -82,13 +82,13 @@ impl Traffic {
 /// Whether an expectation bounds what a server sends in one second.
 pub(super) fn is_bounded(pool: &Scenario) -> bool {
     pool.servers().is_some_and(|it| !it.traffic_bounds.is_empty())
-        || pool.figure_bounds.iter().any(|it| it.name == SERVER_PEAK.key)
+        || pool.expects.iter().filter_map(|it| it.figure()).any(|it| it.name == SERVER_PEAK.key)
 }
 
 /// Gives each `server_traffic` its peak over the seeds, for which a verdict has no field.
 pub(super) fn add_figures(pool: &Scenario, peaks: &[Vec<u64>], expects: &mut [ExpectOutcome]) {
     let bounds = pool.servers().map_or(&[][..], |it| &it.traffic_bounds);
-    let first = pool.expectations() - pool.figure_bounds.len() - bounds.len();
+    let first = pool.expectations() - bounds.len();
     for (bound, expect) in bounds.iter().zip(&mut expects[first..]) {
         let peak = |seed: &Vec<u64>| Some(bound.peak(seed) as f64);
         expect.figures = Some(Quantiles::of(peaks.iter().map(peak))).filter(|it| it.seeds > 0);

@@ -208,8 +208,10 @@ impl<'a> Judge<'a> {
         let Self { monitor, scenario, pool, fabric, .. } = self;
         let (scenario, nodes) = (Cow::Owned(scenario), Vec::new());
         let state = FinalState { monitor, scenario, nodes, pool, fabric, notes, trace_hash: 0 };
-        let run =
+        let mut run =
             monitor::conclude(state, datacenter, self.seed, self.member_events, Some(verdicts));
+        // A real agent shows an event only when it leaves the coalescer.
+        run.events.iter_mut().flat_map(|it| &mut it.coalescing).for_each(|it| it.received = None);
         SeedResult { excuses: off, ..run }
     }
 }

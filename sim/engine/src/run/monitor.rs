@@ -289,15 +289,19 @@ impl Monitor for PoolMonitor {
                 oracle.trace(node, trace, world);
                 self.mass_failures.observe(node, trace, world);
             }
-            GroundTruth::EventIssued { from, name } => {
+            GroundTruth::FaultBegan(index) => expectations.fault_began(scenario, index, now),
+            GroundTruth::EventIssued { from, name, payload, is_coalesced } => {
                 let audience = oracle.matrix().live().clone();
-                let index = oracle.events.begin(now, from, name, audience, packets) as usize;
+                let content = (name, payload, is_coalesced);
+                let index = oracle.events.begin(now, from, content, audience, packets) as usize;
                 oracle.events.set_reachable(index, reachable(from, oracle, world));
                 oracle.curve.disturb(now);
                 expectations.event_sent(scenario, index, &oracle.events.sent()[index]);
             }
             GroundTruth::EventSubmitted(event) => oracle.events.sending(event),
-            GroundTruth::EventDone { from, event } => oracle.events.answered(from, event),
+            GroundTruth::EventDone { from, event, ltime } => {
+                oracle.events.answered(now, from, event, ltime)
+            }
             GroundTruth::EventDelivered { node, event } => {
                 if oracle.is_member(node) {
                     let has_link = |from| fabric.topology.stops(from, node) != [true; 2];
@@ -319,7 +323,7 @@ impl Monitor for PoolMonitor {
                 let index = query as usize;
                 expectations.query_ended(scenario, index, &oracle.queries.asked()[index]);
             }
-            GroundTruth::Drained => oracle.end_input(),
+            GroundTruth::Drained => oracle.end_input(now, packets),
             GroundTruth::Settled => oracle.settle(now),
         }
         self.next_sample()

@@ -28,6 +28,7 @@ impl<'a> World<'a> {
         self.resolve_fault(index);
         self.emit(0, &Fact::FaultBegan(index));
         let fault = self.fault(index);
+        self.emit_truth(GroundTruth::FaultBegan(index));
         self.emit_truth(GroundTruth::Disturbed);
         let kind = &fault.kind;
         match kind {

@@ -121,7 +121,9 @@ impl World<'_> {
         match kind {
             OperationKind::Join => self.on_join_done(node, life, result.is_ok()),
             OperationKind::Event { event } => {
-                self.emit_truth(GroundTruth::EventDone { from: node, event });
+                let ltime =
+                    if let Ok(Reply::EventSent { ltime }) = result { Some(ltime) } else { None };
+                self.emit_truth(GroundTruth::EventDone { from: node, event, ltime });
                 self.note_refusal(node, result);
             }
             OperationKind::Query { query } => {
@@ -280,11 +282,13 @@ impl World<'_> {
         let Some(from) = self.acting_node(from, &format!("event `{name}`")) else { return };
         let event = self.events_issued;
         self.events_issued += 1;
-        self.emit_truth(GroundTruth::EventIssued { from, name });
+        let coalesce = self.buggifies(40) || coalesce;
+        let is_coalesced = coalesce && self.scenario.has_coalescer();
+        self.emit_truth(GroundTruth::EventIssued { from, name, payload, is_coalesced });
         let command = Command::UserEvent {
             name: name.into(),
             payload: Bytes::copy_from_slice(payload),
-            coalesce: self.buggifies(40) || coalesce,
+            coalesce,
         };
         self.issue(from, OperationKind::Event { event }, command);
     }

@@ -7,12 +7,15 @@ use std::rc::Rc;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RecordType};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::fact::{CallResult, Lookup, ServerFact};
 use uwasa_sim_scenario::{LookupKind, Lookups, Nanos, Watched};
 
 use super::http::{Api, mode_parameter, timed};
+use super::instances::Registered;
+use crate::journal::Fact;
 
 const DNS_PORT: u16 = 8_600;
 
@@ -32,14 +35,24 @@ pub(super) async fn run(mut api: Api, client: u32, group: Lookups) {
             (group.targets[cluster.rng().index(group.targets.len())], cluster.now());
         let Watched::Service(service) = target else { unreachable!("`support` refuses watches") };
         let name = &cluster.servers().services[service as usize].name;
+        let registered = Registered::of(cluster.scenario(), service);
+        let check = |invented: Option<String>| {
+            let said = |it| format!("a lookup of {name:?} on {} gave {it}", cluster.name(host));
+            cluster.journal.add(host, Fact::Answered { invented: invented.map(said) });
+        };
         let cached =
             cache.get(&service).filter(|(_, expiry)| began < *expiry).map(|it| (it.0.clone(), 0));
         let (is_cached, found) = match cached {
             Some(found) => (true, Ok(found)),
             None if group.kind == LookupKind::Dns => {
-                (false, by_dns(&api, name, group.timeout).await)
+                let found = by_dns(&api, name, group.timeout).await;
+                (false, found.inspect(|it| check(registered.invented_address(&it.0))))
             }
-            None => (false, by_http(&mut api, name, &group).await),
+            None => {
+                let entries = by_http(&mut api, name, &group).await;
+                let entries = entries.inspect(|it| check(registered.invented_entry(it)));
+                (false, entries.map(|it| (addresses_of(&it), 0)))
+            }
         };
         let (result, (addresses, ttl)) =
             found.map_or_else(|error| (error, Found::default()), |it| (CallResult::Ok, it));
@@ -57,16 +70,14 @@ pub(super) async fn run(mut api: Api, client: u32, group: Lookups) {
     }
 }
 
-async fn by_http(api: &mut Api, service: &str, group: &Lookups) -> Result<Found, CallResult> {
-    let entries = api
-        .get(&format!("{}&{}", health_target(service), mode_parameter(group.mode)), group.timeout)
-        .await?;
-    let addresses = entries
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|it| it["Node"]["Address"].as_str()?.parse().ok());
-    Ok((addresses.collect(), 0))
+async fn by_http(api: &mut Api, service: &str, group: &Lookups) -> Result<Vec<Value>, CallResult> {
+    let target = format!("{}&{}", health_target(service), mode_parameter(group.mode));
+    let answer = api.get(&target, group.timeout).await?;
+    Ok(if let Value::Array(entries) = answer { entries } else { Vec::new() })
+}
+
+fn addresses_of(entries: &[Value]) -> Vec<IpAddr> {
+    entries.iter().filter_map(|it| it["Node"]["Address"].as_str()?.parse().ok()).collect()
 }
 
 /// It asks over TCP, because an answer over UDP has at most three instances.

@@ -1,6 +1,7 @@
 //! Drives an agent that has Consul's API, and runs the scenario's applications beside it.
 
 mod http;
+mod instances;
 mod keys;
 mod lock;
 mod lookup;

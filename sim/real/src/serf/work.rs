@@ -23,15 +23,12 @@ pub(crate) fn work(cluster: &Rc<Cluster>, index: u32) {
     match &scenario.workload[index as usize].kind {
         WorkKind::Event { from, name, payload } => {
             let Some(host) = actor(cluster, *from, &format!("event `{name}`")) else { return };
-            cluster
-                .journal
-                .add(host, Fact::EventIssued { name: name.clone(), payload: payload.clone() });
-            // A real agent always has a coalescer, and a simulated one only if the scenario asks for it.
-            let event = (
-                name.clone(),
-                payload.clone(),
-                is_flagged && !scenario.config.user_coalesce_period.is_zero(),
-            );
+            // A real agent always has a coalescer, and a scenario can switch that of its nodes off.
+            let is_coalesced = is_flagged && scenario.has_coalescer();
+            let issued =
+                Fact::EventIssued { name: name.clone(), payload: payload.clone(), is_coalesced };
+            cluster.journal.add(host, issued);
+            let event = (name.clone(), payload.clone(), is_coalesced);
             spawn(cluster, host, async move |cluster| {
                 cluster.host(host).events.iter().for_each(|it| _ = it.send(event.clone()))
             });

@@ -2,12 +2,12 @@
 
 use uwasa_sim_base::{counted, grouped};
 use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::metric_table::LATE_VERDICTS;
 
 use super::{Check, Checks, Reading, SideName};
 use crate::events::sendings;
 use crate::markup::{Page, escape};
 use crate::notice;
+use crate::wrong_verdicts::WrongVerdicts;
 
 pub(crate) const STYLE: &str = include_str!("../../assets/checks.css");
 
@@ -18,7 +18,7 @@ const YES: Tag = ("pass", "yes");
 const PARTLY: Tag = ("none", "partly");
 const NO_CASE: Tag = ("none", "–");
 
-/// All five checks, also those for which the runs have no case, and then the false positives.
+/// All five checks, also those for which the runs have no case, and then the wrong verdicts.
 pub(crate) fn list(page: &mut Page, pool: &PoolSummary<'_>, checks: &Checks) {
     let most = checks.mostly_noticed.as_ref().filter(|it| it.holds);
     let most = most.map(|it| format!("99 % of the pairs: {}", it.details));
@@ -35,7 +35,7 @@ pub(crate) fn list(page: &mut Page, pool: &PoolSummary<'_>, checks: &Checks) {
         open(page, NO_CASE);
         page.raw(format_args!("<b>Own notice</b>: {}</p></li>\n", escape(&text)));
     }
-    false_positives(page, pool, alarm);
+    wrong_verdicts(page, pool, alarm);
     lost_events(page, pool, alarm);
     page.raw("</ul>\n");
 }
@@ -82,19 +82,13 @@ fn lost_events(page: &mut Page, pool: &PoolSummary<'_>, alarm: &'static str) {
     }
 }
 
-fn false_positives(page: &mut Page, pool: &PoolSummary<'_>, alarm: &'static str) {
-    let (count, details) = pool.false_positives().unwrap_or_default();
-    open(page, if count == 0 { ("pass", "none") } else { (alarm, "some") });
-    let noun = if count == 1 { "false positive" } else { "false positives" };
-    page.raw(format_args!("<b>{}</b> {noun} {}\n", grouped(count), escape(&details)));
-    let late = pool.values.iter().map(|it| it.count(LATE_VERDICTS)).max().unwrap_or(0);
-    if late > 0 {
-        let most = if pool.values.len() > 1 { "up to " } else { "" };
-        let late = counted(late, "late verdict");
-        page.element(
-            "small",
-            &format!("not counted: {most}{late}, whose last ping the cut dropped"),
-        );
+fn wrong_verdicts(page: &mut Page, pool: &PoolSummary<'_>, alarm: &'static str) {
+    let it = WrongVerdicts::of(pool);
+    open(page, if it.count == 0 { ("pass", "none") } else { (alarm, "some") });
+    let noun = if it.count == 1 { "wrong verdict" } else { "wrong verdicts" };
+    page.raw(format_args!("<b>{}</b> {noun}\n", grouped(it.count)));
+    if it.count > 0 {
+        page.element("small", &it.details());
     }
     page.raw("</p></li>\n");
 }

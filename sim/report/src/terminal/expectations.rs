@@ -3,6 +3,7 @@
 use uwasa_sim_base::{counted, percent};
 use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::outcome::ExpectOutcome;
+use uwasa_sim_scenario::ONE_SEED_PPM;
 
 use super::{Row, Text, Tone, one_line};
 use crate::expectations::Subject;
@@ -127,6 +128,7 @@ fn split(text: &str, room: usize) -> (&str, &str) {
 fn results(expect: &ExpectOutcome, pool: &PoolSummary<'_>) -> Vec<Row> {
     let allowed = match (expect.misses_allowed, expect.seeds_ppm) {
         (_, 1_000_000) => String::new(),
+        (_, ONE_SEED_PPM) => " (one required)".into(),
         (0, ppm) => format!(" ({} required: with so few seeds, all)", percent(ppm)),
         (allowed, ppm) => format!(" ({} required: {allowed} may miss)", percent(ppm)),
     };

@@ -15,6 +15,7 @@ use uwasa_sim_engine::results::statistic::{Sample, Statistic};
 use uwasa_sim_scenario::ExpectKind;
 
 use super::{ROWS_SHOWN, Row, labelled, splits};
+use crate::wrong_verdicts::WrongVerdicts;
 use crate::{events, notice, queries};
 
 /// Most names of events or of queries among the main rows.
@@ -57,9 +58,11 @@ pub(super) fn of_pool(pool: &PoolSummary<'_>) -> Vec<Row> {
     rows.extend(outcome.coordinates.as_ref().map(|it| Row::new(has_bound, coordinates(it))));
     let found =
         pool.false_positives().map(|(count, details)| format!("{} {details}", grouped(count)));
-    let is_main = is_topic || found.is_some();
-    rows.push(Row::new(is_main, labelled("false positives", found.unwrap_or_else(|| "0".into()))));
-    rows.extend(late_verdicts(pool).map(|it| Row::new(is_topic, it)));
+    rows.push(wrong_verdicts(pool, is_topic));
+    // Scripts may read the parts of that figure from these two lines.
+    let false_positives = labelled("false positives", found.unwrap_or_else(|| "0".into()));
+    rows.push(Row::detail(false_positives).pipe_only());
+    rows.extend(late_verdicts(pool).map(|it| Row::detail(it).pipe_only()));
     rows.extend(
         metric_row(pool, BYTE_RATE, "bytes per node", " sent")
             .map(|it| it.main_if(is_topic && splits.is_empty())),
@@ -74,7 +77,8 @@ pub(super) fn of_pool(pool: &PoolSummary<'_>) -> Vec<Row> {
 pub(super) fn of_datacenter(pool: &PoolSummary<'_>) -> Vec<Row> {
     let mut rows = [event_names(pool), query_rows(pool)].concat();
     rows.extend(splits::rows(pool).into_iter().map(|it| it.main_if(is_about_gossip(pool))));
-    rows.extend(late_verdicts(pool).map(Row::detail));
+    rows.push(wrong_verdicts(pool, false));
+    rows.extend(late_verdicts(pool).map(|it| Row::detail(it).pipe_only()));
     rows.extend(
         notice::in_words(pool).map(|it| Row::detail(labelled("own notice", it)).screen_only()),
     );
@@ -96,7 +100,8 @@ fn event_names(pool: &PoolSummary<'_>) -> Vec<Row> {
         );
         let piped = labelled(&format!("every {}", it.name), it.in_words());
         let shown = labelled(&format!("event {}", it.name), it.in_brief());
-        Row::new(it.lost() > 0 || index < NAMES_MAIN && !is_expected, piped).on_screen(shown)
+        Row::new(it.lost() > 0 || index < NAMES_MAIN && (!is_expected || it.is_coalesced()), piped)
+            .on_screen(shown)
     };
     let more = (!rest.is_empty()).then(|| Row::new(lost > 0, labelled("", more)));
     shown.iter().enumerate().map(of_name).chain(more).collect()
@@ -157,6 +162,11 @@ fn all_departures(pool: &PoolSummary<'_>) -> Vec<Row> {
     kinds.iter().map(of_kind).collect()
 }
 
+fn wrong_verdicts(pool: &PoolSummary<'_>, is_topic: bool) -> Row {
+    let it = WrongVerdicts::of(pool);
+    Row::new(is_topic || it.count > 0, labelled("wrong verdicts", it.in_words()))
+}
+
 /// `None` if no seed has any.
 fn late_verdicts(pool: &PoolSummary<'_>) -> Option<String> {
     let most = pool.values.iter().map(|it| it.count(LATE_VERDICTS)).max().filter(|it| *it > 0)?;
@@ -188,7 +198,9 @@ fn other_metrics(pool: &PoolSummary<'_>) -> Vec<Row> {
     let is_among = |metric: &Metric, all: &[&Metric]| all.iter().any(|it| it.key == metric.key);
     // Other rows say the same as these.
     let hidden = [UNDETECTED, UNMERGED, SPLIT_NOTICED, OWN_SIDE, SPLIT_DELIVERED, LATE_VERDICTS];
+    // A host flaps without a wrong verdict if others could not talk to it, as with a wrong key or address.
     let has_flaps = pool.values.iter().any(|it| it.count(FLAPS) > 0)
+        && WrongVerdicts::of(pool).count == 0
         && is_about_gossip(pool)
         && crate::split_checks::splits(pool).is_empty();
     let of_metric = |it: &Metric| {
@@ -232,9 +244,13 @@ fn recovery(pool: &PoolSummary<'_>) -> Option<String> {
     Some(labelled("converged", text))
 }
 
-fn event(EventFigures { name, t50, t95, t99, t100, .. }: &EventFigures) -> String {
+fn event(EventFigures { name, t50, t95, t99, t100, coalesced, .. }: &EventFigures) -> String {
     let [t50, t95, t99, t100] = [t50, t95, t99, t100].map(|it| figure(it.median, 3, " s"));
-    labelled(&format!("event {name}"), format!("t50 {t50}, t95 {t95}, t99 {t99}, t100 {t100}"))
+    let until = if *coalesced { " until handlers ran" } else { "" };
+    labelled(
+        &format!("event {name}"),
+        format!("t50 {t50}, t95 {t95}, t99 {t99}, t100 {t100}{until}"),
+    )
 }
 
 /// How many of the live and of the reachable nodes an event came to, unless it came to all and all were reachable.

@@ -48,6 +48,12 @@ impl Changes {
         servers.get("count").unwrap_or(servers).as_u64()
     }
 
+    pub fn has_coalescable_events(&self) -> bool {
+        self.planned["work"]
+            .as_array()
+            .is_some_and(|all| all.iter().any(|it| it["coalesce"] == true))
+    }
+
     pub fn starts_cold(&self) -> bool {
         let start = &self.planned["start"];
         start.get("kind").unwrap_or(start) == "cold"

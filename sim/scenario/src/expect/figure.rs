@@ -57,11 +57,8 @@ pub const FIGURES: [(&str, Notation); 36] = [
 ];
 
 /// Times are in seconds, and shares in percent.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct FigureBound {
-    pub line: usize,
-    pub reason: String,
-    pub seeds_ppm: u32,
     pub name: &'static str,
     pub at_least: Option<f64>,
     pub at_most: Option<f64>,
@@ -87,7 +84,7 @@ pub(super) fn read(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Fig
     if at_most.is_some() && at_least > at_most {
         field.refuse("`at_least` is above `at_most`: swap them", problems);
     }
-    Some(FigureBound { name, at_least, at_most, ..FigureBound::default() })
+    Some(FigureBound { name, at_least, at_most })
 }
 
 fn bound(field: &Field<'_>, notation: Notation, problems: &mut Problems<'_>) -> Option<f64> {

@@ -4,6 +4,7 @@
 //! and apply it in `engine/world/fault.rs`. Faults of disks and services are in `scenario/servers/actions.rs`.
 
 use super::{FaultKind, degrade, network, process};
+use crate::OnDisk;
 use crate::field::{Field, Table};
 use crate::problem::Problems;
 use crate::select::Names;
@@ -35,6 +36,8 @@ pub(super) struct Block<'a, 'd> {
     pub(super) names: &'a Names,
     /// It has `for`, `until` or `cycle`.
     pub(super) ends: bool,
+    /// What a restarted process finds if the block has no key `snapshot`.
+    pub(super) on_disk: OnDisk,
 }
 
 type Reader = fn(Block<'_, '_>, &mut Problems<'_>) -> Option<FaultKind>;

@@ -139,7 +139,11 @@ fn signed_share(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<i32> {
 }
 
 /// What the next process finds: `snapshot = "torn"`, or the older `keep_state = true`.
-pub(super) fn on_disk(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<OnDisk> {
+pub(super) fn on_disk(
+    table: &mut Table<'_>,
+    default: OnDisk,
+    problems: &mut Problems<'_>,
+) -> Option<OnDisk> {
     let (snapshot, keep_state) = (table.field("snapshot"), table.field("keep_state"));
     match (snapshot, keep_state) {
         (Some(_), Some(keep_state)) => {
@@ -151,12 +155,12 @@ pub(super) fn on_disk(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Opt
             let keeps = keep_state.boolean(problems)?;
             Some(if keeps { OnDisk::Kept } else { OnDisk::None })
         }
-        (None, None) => Some(OnDisk::None),
+        (None, None) => Some(default),
     }
 }
 
 pub(super) fn restart(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
-    let snapshot = on_disk(block.table, problems);
+    let snapshot = on_disk(block.table, block.on_disk, problems);
     let nodes = block.names.select(block.field, problems)?;
     let runs = |node: &NodeIndex| Role::of(*node).is_some_and(|(role, _)| role != Role::Down);
     let running = nodes.iter().any(runs);
@@ -232,7 +236,7 @@ pub(crate) fn in_turn(
 /// `move = { node = "host3", to = "10.9.0.3:7946" }`.
 pub(super) fn moves(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
     let Block { field, table, names, .. } = block;
-    let snapshot = on_disk(table, problems);
+    let snapshot = on_disk(table, block.on_disk, problems);
     let wanted = "a table such as { node = \"host3\", to = \"10.9.0.3:7946\" }";
     let mut table = field.table(wanted, problems)?;
     let node = table.required("node", "node = \"host3\"", problems);
@@ -249,7 +253,7 @@ const PORT_DEFAULT: u16 = 7_946;
 /// `rekey = { nodes = ["host3"], keys = ["…"] }`.
 pub(super) fn rekey(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
     let Block { field, table, names, .. } = block;
-    let snapshot = on_disk(table, problems);
+    let snapshot = on_disk(table, block.on_disk, problems);
     let wanted = "a table such as { nodes = [\"host3\"], keys = [\"AAECAwQFBgcICQoLDA0ODw==\"] }";
     let mut table = field.table(wanted, problems)?;
     let nodes = table.required("nodes", "nodes = [\"host3\"]", problems);

@@ -61,6 +61,10 @@ pub(super) fn set(pool: &Pool<'_>, changes: &mut Changes, account: &mut Account)
             config[key] = value.clone();
         }
     }
+    // Left unsaid, a coalescable event would get the coalescer of `serf`, which `consul` does not have.
+    if changes.has_coalescable_events() {
+        config["user_coalesce_period"] = derived["user_coalesce_period"].clone();
+    }
     for (name, value) in pool.named {
         name.split('.').fold(&mut config, |table, key| &mut table[key]).clone_from(&match *value {
             Value::Duration(time) => duration(time),

@@ -20,7 +20,6 @@ pub(super) fn rows(compared: &Compared) -> Vec<Row> {
     rows.extend([Row::main(format!("{seeds}, the same on both sides")), Row::blank()]);
     rows.extend(findings::rows(compared.findings()));
     rows.push(Row::main(compared.remark()));
-    rows.extend(compared.warning.as_deref().map(findings::warning));
     rows.push(Row::blank());
     rows.extend(expectations(compared).into_iter().map(|it| Row::main(it).screen_only()));
     rows.extend(differences(compared).into_iter().map(|it| Row::main(it).screen_only()));

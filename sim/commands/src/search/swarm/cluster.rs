@@ -130,7 +130,7 @@ pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Gener
     if !is_operated {
         super::damage::declare(&mut document);
     }
-    Generated { seed, document, labels: draft.labels }
+    Generated::new(seed, &document, draft.labels)
 }
 
 /// All faults and operations of a cluster, be it a random one or the user's.

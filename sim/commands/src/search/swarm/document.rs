@@ -80,6 +80,51 @@ impl Document {
         whole
     }
 
+    /// Lets all seeds share one draw of the random faults, unless the document decides that itself.
+    pub(crate) fn share_draws(&mut self) {
+        if self.has_block("fault", &|it| it.contains_key("cycle")) {
+            self.0.entry("draw_per_seed").or_insert_with(|| false.into());
+        }
+    }
+
+    /// The document with these choices written out wherever it leaves them open. They were the defaults up to 0.1.7:
+    ///
+    /// - all seeds share one draw of the random faults;
+    /// - a restarted process has lost its snapshot;
+    /// - nodes have no coalescer.
+    pub(crate) fn with_plain_choices(&self) -> Self {
+        let keeps_snapshots = self.parts().iter().any(|it| {
+            it.0.get("config").and_then(|it| it.get("snapshot")?.as_bool()) == Some(true)
+        });
+        let mut document = self.with_parts(|_, part| {
+            let faults =
+                part.0.get_mut("fault").and_then(Value::as_array_mut).filter(|_| keeps_snapshots);
+            for fault in faults.into_iter().flatten().filter_map(Value::as_table_mut) {
+                let has = |keys: &[&str]| keys.iter().any(|it| fault.contains_key(*it));
+                let reboots = has(&["crash"]) && has(&["for", "until", "cycle"]);
+                if (reboots || has(&["restart", "move", "rekey"]))
+                    && !has(&["snapshot", "keep_state"])
+                {
+                    fault.insert("snapshot".into(), "none".into());
+                }
+            }
+        });
+        document.share_draws();
+        if self.has_block("work", &|it| it.get("coalesce").and_then(Value::as_bool) == Some(true))
+            && let Value::Table(config) =
+                document.0.entry("config").or_insert_with(|| Table::new().into())
+        {
+            for key in ["user_coalesce_period", "user_quiescent_period"] {
+                config.entry(key).or_insert_with(|| span(0));
+            }
+        }
+        document
+    }
+
+    fn has_block(&self, key: &str, is_wanted: &dyn Fn(&Table) -> bool) -> bool {
+        self.parts().iter().any(|part| part.blocks(key).any(is_wanted))
+    }
+
     /// The blocks under `key`, such as `fault`.
     pub fn blocks<'a>(&'a self, key: &str) -> impl Iterator<Item = &'a Table> + use<'a> {
         let all = self.0.get(key).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);

@@ -17,10 +17,9 @@ const PAGES: [&str; 5] = [
     include_str!("../../../../../docs/sim/api-clients.md"),
 ];
 
-const NOT_DRAWN: [(&str, &[&str]); 10] = [
+const NOT_DRAWN: [(&str, &[&str]); 9] = [
     ("they change only the report", &["seeds", "compare_with_serf", "series_bucket"]),
     ("it switches checkers off", &["unchecked"]),
-    ("each seed of the swarm draws a whole scenario of its own", &["draw_per_seed"]),
     ("a correct cluster fails under it", &["strict"]),
     ("it saves time in large runs by skipping work", &["share_answers"]),
     ("its worlds are too small to sample bytes", &["exact_bytes"]),

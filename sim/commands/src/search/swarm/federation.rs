@@ -89,7 +89,7 @@ pub fn generate_federation(seed: u64, bounds: &Bounds) -> Generated {
     ]));
     document.0.extend(acl.map(|it| ("acl".to_owned(), it.into())));
     document.set_blocks("datacenter", all.into_iter().map(|it| it.document.0).collect());
-    Generated { seed, document, labels }
+    Generated::new(seed, &document, labels)
 }
 
 fn datacenter(
@@ -107,6 +107,8 @@ fn datacenter(
     );
     // ACLs are drawn for all datacenters together.
     document.0.remove("acl");
+    // Only the whole file may have this key.
+    document.0.remove("draw_per_seed");
     let work =
         document.blocks("work").filter(|block| !block.contains_key("tokens")).cloned().collect();
     document.set_blocks("work", work);

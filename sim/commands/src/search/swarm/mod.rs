@@ -87,6 +87,14 @@ pub struct Generated {
     pub labels: BTreeSet<&'static str>,
 }
 
+impl Generated {
+    /// The generators fit each fault to the phases of the others, and say so where a snapshot survives. The scenario must
+    /// therefore leave neither to the defaults.
+    fn new(seed: u64, document: &Document, labels: BTreeSet<&'static str>) -> Self {
+        Self { seed, document: document.with_plain_choices(), labels }
+    }
+}
+
 /// Makes the scenario of a seed. It depends on nothing else but `bounds`, and the parser accepts it. With a planted
 /// bug of servers, it is that of [`generate_cluster`] or [`generate_federation`].
 #[must_use]
@@ -164,7 +172,7 @@ fn assemble(seed: u64, shape: shape::Shape, draft: Draft, services: Vec<toml::Ta
         document.set_blocks("work", works);
     }
     document.0.insert("duration".into(), document::span(end));
-    Generated { seed, document, labels }
+    Generated::new(seed, &document, labels)
 }
 
 /// How long the calm must be for everything to fall due in it.

@@ -35,7 +35,6 @@ impl Target {
     pub fn new(configured: &Configured) -> Result<Self, ScenarioErrors> {
         let document = Document(configured.standalone()).with_parts(|_, part| {
             part.0.remove("fault");
-            // Each seed gets a scenario of its own, and the swarm fits further faults to the phases that the parser reports.
             part.0.remove("draw_per_seed");
             if let Some(Value::Table(servers)) = part.0.get_mut("servers") {
                 // It excuses those faults, and would hide what the random ones do.
@@ -110,6 +109,8 @@ impl Target {
         document.0.insert("title".into(), self.title(seed).into());
         document.0.insert("description".into(), "Made by sim swarm.".into());
         document.0.insert("duration".into(), span(end));
+        // Each seed gets a scenario of its own, and the swarm fits further faults to the phases that the parser reports.
+        document.share_draws();
         Generated { seed, document, labels }
     }
 

@@ -19,7 +19,6 @@ pub(crate) fn page(compared: &Compared, rerun: &Rerun) -> Result<String, ReportE
         page.element("p class=\"legend\"", &format!("{letter}: {}", side.name));
     }
     page.element("p class=\"remark\"", &compared.remark());
-    compared.warning.iter().for_each(|it| page.element("p class=\"warning miss\"", it));
     let expectations = compared.expectations();
     let charts = expectations.iter().filter_map(of_expectation);
     section(&mut page, "Expectations", &Vec::from_iter(charts))?;

@@ -43,15 +43,13 @@ pub(crate) struct Compared {
     pub(crate) comparison: Comparison,
     /// Those of each side.
     figures: [Vec<Figure>; 2],
-    /// What the scenarios warn of.
-    pub(crate) warning: Option<String>,
 }
 
 impl Compared {
-    pub(crate) fn new(sides: [Side; 2], seeds: Vec<u64>, warning: Option<String>) -> Self {
+    pub(crate) fn new(sides: [Side; 2], seeds: Vec<u64>) -> Self {
         let figures = sides.each_ref().map(|it| Figure::all(&it.series()));
         let comparison = Comparison::of(&sides[0].runs, &sides[1].runs);
-        Self { sides, seeds, comparison, figures, warning }
+        Self { sides, seeds, comparison, figures }
     }
 
     /// The sentences that answer the comparison.

@@ -9,7 +9,9 @@ use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::runner::Weight;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_report::Rerun;
-use uwasa_sim_scenario::{Command, Message, Nanos, ScenarioErrors, Source, Spec, one_line};
+use uwasa_sim_scenario::{
+    Command, ExpectKind, Message, Nanos, ScenarioErrors, Source, Spec, one_line,
+};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::grid::{Grid, Point, Shard};
@@ -342,8 +344,24 @@ impl Checked {
     fn take(&mut self, spec: &Spec) {
         let scenario = spec.root();
         self.hasher.update(&scenario.config_hash.to_le_bytes());
-        for expect in spec.pools().flat_map(|it| &it.expects) {
-            self.hasher.update(format!("{:?} {}\n", expect.kind, expect.seeds_ppm).as_bytes());
+        // Stored sweeps have fingerprints of these texts, and can be resumed only while they stay the same.
+        for (pool, it) in
+            spec.pools().flat_map(|pool| pool.expects.iter().map(move |it| (pool, it)))
+        {
+            let mut text = match it.figure() {
+                Some(bound) => {
+                    format!("{} {:?}", bound.name, (bound.at_least, bound.at_most, it.seeds_ppm))
+                }
+                None => format!("{:?} {}", it.kind, it.seeds_ppm),
+            };
+            if it.of_reachable {
+                text += " of reachable";
+            }
+            if matches!(&it.kind, ExpectKind::EventCoverage { event, .. } if pool.coalesces(event))
+            {
+                text += " until handlers";
+            }
+            self.hasher.update((text + "\n").as_bytes());
         }
         for servers in spec.pools().filter_map(|it| it.servers()) {
             self.has_servers = true;
@@ -359,10 +377,6 @@ impl Checked {
                 let bounds = (&it.zone, &it.subject, it.at_least, it.at_most, it.seeds_ppm);
                 self.hasher.update(format!("{} {bounds:?}\n", it.measure.key()).as_bytes());
             }
-        }
-        for it in spec.pools().flat_map(|it| &it.figure_bounds) {
-            let bounds = (it.at_least, it.at_most, it.seeds_ppm);
-            self.hasher.update(format!("{} {bounds:?}\n", it.name).as_bytes());
         }
         self.bytes_note = self.bytes_note.or(spec.root().bytes_note());
         self.retired_keys_note = self.retired_keys_note.take().or_else(|| spec.retired_keys_note());

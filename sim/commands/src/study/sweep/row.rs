@@ -54,7 +54,7 @@ pub(crate) struct RunRow {
     /// One for each of the root's verdicts. Rows of releases up to 0.1.6 have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) expectations: Vec<Expectation>,
-    /// Says that all seeds share the faults which the scenario leaves to chance.
+    /// Only rows of 0.1.7 have it. It says that all seeds shared the faults which the scenario left to chance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) warning: Option<String>,
 }
@@ -103,8 +103,8 @@ impl RunRow {
             .map(|(it, run)| DatacenterRow { name: it.name.clone(), pool: PoolRow::of(it, run) });
         let root = PoolRow::of(spec.root(), run.root());
         let (datacenters, routes) = (rows.collect(), RouteRow::all(spec, &run));
-        let (expectations, warning) = (Expectation::all(spec, run), spec.shared_draws_warning());
-        Self { root, datacenters, routes, expectations, warning }
+        let expectations = Expectation::all(spec, run);
+        Self { root, datacenters, routes, expectations, warning: None }
     }
 
     /// Whether each kind of request succeeded at least once, in every datacenter and on every route; `None`: there are no clients.

@@ -40,21 +40,6 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
-    /// Lets each seed draw its own faults unless the file decides that, because a search would otherwise fit its settings to one
-    /// draw. Returns a remark if that changes the scenario, or if the seeds go on sharing their faults.
-    pub(crate) fn draw_per_seed(&mut self) -> Option<String> {
-        const KEY: &str = "draw_per_seed";
-        let warning = self.spec.shared_draws_warning()?;
-        let change = [format!("{KEY}=true")];
-        let Some(spec) = self.with(&change).ok().filter(|_| !self.document(&[]).contains_key(KEY))
-        else {
-            return Some(warning);
-        };
-        self.spec = spec;
-        self.sets.extend(change);
-        Some(format!("Each seed drew its own faults, as with {KEY} = true."))
-    }
-
     /// The scenario with further changes.
     fn with(&self, changes: &[String]) -> Result<Spec, ScenarioErrors> {
         Spec::parse(&self.text, &self.file, &[&self.sets, changes].concat())

@@ -100,7 +100,7 @@ impl Targets {
             paused => format!(", with pauses on {paused}"),
         };
         format!(
-            "title = \"{} at {} % loss{pausing}\"\nnodes = {nodes}\nstart = \"warm\"\ndraw_per_seed = true\n\
+            "title = \"{} at {} % loss{pausing}\"\nnodes = {nodes}\nstart = \"warm\"\n\
              network = {{ latency = {{ median = \"{median}\", p99 = \"{p99}\" }}, loss = {loss} }}\n",
             counted(*nodes as usize, "host"),
             trimmed(100.0 * loss, 6)

@@ -1,4 +1,7 @@
 //! How user events spread.
+//!
+//! A node has a coalesced event some time before it delivers the event to its handlers, and may deliver a newer one of the same
+//! name in its place. Both times are measured. Expectations judge the delivery, which is all that a real agent shows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +11,7 @@ use uwasa_sim_scenario::{Nanos, NodeIndex};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::matrix::NodeSet;
-use super::measurements::EventSpread;
+use super::measurements::{Coalescing, EventSpread};
 use super::reach::Reach;
 
 /// One sent user event.
@@ -16,11 +19,12 @@ use super::reach::Reach;
 pub struct Sent {
     /// Name.
     pub name: String,
+    payload: Vec<u8>,
     /// Sender.
     pub from: NodeIndex,
     /// The virtual time.
     pub sent_at: Nanos,
-    /// Whom it has reached, of the nodes that were live when it was sent, its sender included.
+    /// Who has delivered it, of the nodes that were live when it was sent, its sender included.
     pub reach: Reach,
     /// When it came to nodes outside the audience: they booted or joined later.
     outside: Vec<(Nanos, NodeIndex)>,
@@ -29,6 +33,28 @@ pub struct Sent {
     by_push_pull: u32,
     packets_before: u64,
     packets_until_last: u64,
+    /// `None`: it is not coalesced.
+    held: Option<Held>,
+}
+
+/// What is known only of a coalesced event.
+#[derive(Debug)]
+struct Held {
+    /// Who has it, delivered or not.
+    received: Reach,
+    /// The nodes that `Sent::reach` counts because they have delivered a newer event in its place.
+    replaced: BTreeSet<NodeIndex>,
+    /// `None`: its sender has not sent it.
+    ltime: Option<u64>,
+}
+
+/// The coalesced events of one name.
+#[derive(Debug, Default)]
+struct Series {
+    /// Their numbers, in order of sending.
+    events: Vec<u32>,
+    /// For each node, how many of `events` precede its latest delivery, and which of those that delivery has not replaced.
+    behind: BTreeMap<NodeIndex, (usize, Vec<u32>)>,
 }
 
 impl Sent {
@@ -41,6 +67,15 @@ impl Sent {
 
     fn has_come_to(&self, node: NodeIndex) -> bool {
         self.reach.times().iter().chain(&self.outside).any(|(_, other)| *other == node)
+            && self.held.as_ref().is_none_or(|it| !it.replaced.contains(&node))
+    }
+
+    fn note_path(&mut self, path: Option<EventPath>, packets: u64) {
+        match path {
+            Some(EventPath::PushPull) => self.by_push_pull += 1,
+            Some(EventPath::Gossip) => self.packets_until_last = packets,
+            Some(EventPath::Local) | None => {}
+        }
     }
 }
 
@@ -56,8 +91,11 @@ pub struct Events {
     sending: Option<u32>,
     /// Those that wait for space in the queue of their sender, which sends them in order.
     delayed: BTreeSet<(NodeIndex, u32)>,
-    /// Paths of events accepted in the current input.
-    paths: Vec<(u64, EventPath)>,
+    /// The events that were accepted in the current input, and not delivered: by whom, their Lamport times and their paths.
+    paths: Vec<(NodeIndex, u64, EventPath)>,
+    /// The coalesced events by name, and by Lamport time.
+    series: BTreeMap<String, Series>,
+    held_by_ltime: BTreeSet<(u64, u32)>,
 }
 
 impl Events {
@@ -72,13 +110,18 @@ impl Events {
         &mut self,
         now: Nanos,
         from: NodeIndex,
-        name: &str,
+        (name, payload, is_coalesced): (&str, &[u8], bool),
         audience: NodeSet,
         packets: u64,
     ) -> u32 {
         let event = u32::try_from(self.sent.len()).expect("fewer than 2^32 events");
+        let held = is_coalesced.then(|| {
+            self.series.entry(name.into()).or_default().events.push(event);
+            Held { received: Reach::new(audience.clone()), replaced: BTreeSet::new(), ltime: None }
+        });
         self.sent.push(Sent {
             name: name.into(),
+            payload: payload.into(),
             from,
             sent_at: now,
             reach: Reach::new(audience),
@@ -87,6 +130,7 @@ impl Events {
             by_push_pull: 0,
             packets_before: packets,
             packets_until_last: packets,
+            held,
         });
         event
     }
@@ -101,16 +145,40 @@ impl Events {
     }
 
     /// One input was handled completely.
-    pub fn end_input(&mut self) {
+    pub fn end_input(&mut self, now: Nanos, packets: u64) {
         if let Some(event) = self.sending.take() {
             self.delayed.insert((self.sent[event as usize].from, event));
         }
-        self.paths.clear();
+        // What was accepted and not delivered is in the coalescer. The trace gives only its Lamport time, so concurrent events
+        // with one time count as received in order of sending.
+        for (node, ltime, path) in self.paths.drain(..).filter(|it| it.2 != EventPath::Local) {
+            for &(_, event) in self.held_by_ltime.range((ltime, 0)..=(ltime, u32::MAX)) {
+                let sent = &mut self.sent[event as usize];
+                let delay = now - sent.sent_at;
+                if sent.held.as_mut().is_some_and(|it| it.received.hear(node, delay)) {
+                    sent.note_path(Some(path), packets);
+                    break;
+                }
+            }
+        }
     }
 
-    /// The node has sent this event, or refused it.
-    pub(crate) fn answered(&mut self, node: NodeIndex, event: u32) {
+    /// The node has sent this event with this Lamport time, or refused it.
+    pub(crate) fn answered(&mut self, now: Nanos, node: NodeIndex, event: u32, ltime: Option<u64>) {
         self.delayed.remove(&(node, event));
+        let sent = &mut self.sent[event as usize];
+        // Even the sender delivers a coalesced event later, or never, so the event is identified now.
+        let Some((held, ltime)) = sent.held.as_mut().filter(|it| it.ltime.is_none()).zip(ltime)
+        else {
+            return;
+        };
+        held.ltime = Some(ltime);
+        held.received.hear(node, now - sent.sent_at);
+        if ltime > 0 {
+            let key = key_of(ltime, &sent.name, &sent.payload);
+            self.held_by_ltime.insert((ltime, event));
+            self.file(key, event);
+        }
     }
 
     /// A new process starts on this host, which knows nothing of delayed events.
@@ -119,8 +187,8 @@ impl Events {
     }
 
     /// A node accepted an event for the first time.
-    pub fn accepted(&mut self, ltime: u64, path: EventPath) {
-        self.paths.push((ltime, path));
+    pub fn accepted(&mut self, node: NodeIndex, ltime: u64, path: EventPath) {
+        self.paths.push((node, ltime, path));
     }
 
     /// A node delivered an event to its application. `packets`: datagrams sent by all nodes so far.
@@ -137,25 +205,13 @@ impl Events {
         packets: u64,
         has_link: &dyn Fn(NodeIndex) -> bool,
     ) {
-        let key = key_of(event);
-        let oldest = self.delayed.range((node, 0)..=(node, u32::MAX)).next().copied();
-        if let Some(delayed) =
-            oldest.filter(|_| self.paths.contains(&(event.ltime, EventPath::Local)))
-        {
-            self.delayed.remove(&delayed);
-            self.file(key, delayed.1);
-        } else if let Some(sending) = self.sending
-            && self.sent[sending as usize].from == node
-            && *self.sent[sending as usize].name == *event.name
-// An older event of that name may leave the coalescer first.
-&& self.paths.iter().all(|&(ltime, path)| path != EventPath::Local || ltime == event.ltime)
-        {
-            self.sending = None;
-            self.file(key, sending);
+        let key = key_of(event.ltime, &event.name, &event.payload);
+        let accepted = self.paths.iter().position(|it| it.1 == event.ltime);
+        let path = accepted.map(|at| self.paths.remove(at).2);
+        if path == Some(EventPath::Local) {
+            self.identify(node, key, event);
         }
         let Some(same) = self.index.get(&key) else { return };
-        let path =
-            self.paths.iter().find(|(ltime, _)| *ltime == event.ltime).map(|(_, path)| *path);
         // Of events that the protocol cannot tell apart, a node runs one: its own, or one that a neighbor has.
         let unlikeliness = |index: &&u32| {
             let it = &self.sent[**index as usize];
@@ -169,14 +225,56 @@ impl Events {
         };
         let Some(&index) = same.iter().min_by_key(unlikeliness) else { return };
         let sent = &mut self.sent[index as usize];
+        let delay = now - sent.sent_at;
+        let is_new = sent.held.as_mut().is_none_or(|it| it.received.hear(node, delay));
+        let was_replaced = sent.held.as_mut().is_some_and(|it| it.replaced.remove(&node));
         // A restarted node may deliver it again; only the first time counts.
-        match (sent.reach.hear(node, now - sent.sent_at), path) {
-            (false, _) if sent.has_come_to(node) => sent.again.push(node),
-            (false, _) => sent.outside.push((now - sent.sent_at, node)),
-            (true, Some(EventPath::PushPull)) => sent.by_push_pull += 1,
-            (true, Some(EventPath::Gossip)) => sent.packets_until_last = packets,
-            (true, Some(EventPath::Local) | None) => {}
+        match sent.reach.hear(node, delay) {
+            true => sent.note_path(path.filter(|_| is_new), packets),
+            false if was_replaced => {}
+            false if sent.has_come_to(node) => sent.again.push(node),
+            false => sent.outside.push((delay, node)),
         }
+        self.replace_older(now, node, index);
+    }
+
+    /// A node delivers an event as it sends it: finds out which of its sendings that is.
+    fn identify(&mut self, node: NodeIndex, key: u64, event: &UserEvent) {
+        let delayed = self.delayed.range((node, 0)..=(node, u32::MAX)).map(|it| it.1);
+        let Some(number) = delayed.chain(self.sending).find(|it| {
+            let it = &self.sent[*it as usize];
+            it.from == node && *it.name == *event.name && it.payload == event.payload
+        }) else {
+            return;
+        };
+        self.delayed.remove(&(node, number));
+        self.sending.take_if(|it| *it == number);
+        self.sent[number as usize].held.iter_mut().for_each(|it| it.ltime = Some(event.ltime));
+        self.file(key, number);
+    }
+
+    /// A node has delivered event number `newer`. If that is coalesced, it stands for the older coalesced events of its name.
+    ///
+    /// An event that was sent later, but with a lower Lamport time, is not older: the coalescer drops it, and it counts as lost.
+    fn replace_older(&mut self, now: Nanos, node: NodeIndex, newer: u32) {
+        let sent = &self.sent[newer as usize];
+        let Some(ltime) = sent.held.as_ref().and_then(|it| it.ltime) else { return };
+        let Some(Series { events, behind }) = self.series.get_mut(&sent.name) else { return };
+        let (passed, open) = behind.entry(node).or_default();
+        let position = events.partition_point(|it| *it < newer).max(*passed);
+        open.extend(&events[std::mem::replace(passed, position)..position]);
+        open.retain(|&older| {
+            let Sent { held: Some(held), reach, sent_at, .. } = &mut self.sent[older as usize]
+            else {
+                return false;
+            };
+            let is_older = older < newer && held.ltime.is_some_and(|it| it < ltime);
+            if is_older && reach.hear(node, now - *sent_at) {
+                held.received.hear(node, now - *sent_at);
+                held.replaced.insert(node);
+            }
+            !is_older
+        });
     }
 
     /// Sending `event` has become known to the protocol as `key`.
@@ -190,6 +288,7 @@ impl Events {
     pub fn stopped(&mut self, node: NodeIndex) {
         for sent in &mut self.sent {
             sent.reach.stopped(node);
+            sent.held.iter_mut().for_each(|it| it.received.stopped(node));
         }
     }
 
@@ -214,18 +313,28 @@ impl Events {
                     delays: sent.reach.delays(),
                     by_push_pull: sent.by_push_pull,
                     packets_per_node: packets as f64 / f64::from(audience.max(1)),
+                    coalescing: sent.held.as_ref().map(|it| Coalescing {
+                        received: Some(Vec::from_iter(
+                            it.received
+                                .times()
+                                .iter()
+                                .filter(|it| sent.reach.is_for(it.1))
+                                .map(|it| it.0),
+                        )),
+                        replaced: it.replaced.len(),
+                    }),
                 }
             })
             .collect()
     }
 }
 
-fn key_of(event: &UserEvent) -> u64 {
+fn key_of(ltime: u64, name: &str, payload: &[u8]) -> u64 {
     let mut hash = Xxh3::new();
-    hash.update(&event.ltime.to_le_bytes());
-    hash.update(&(event.name.len() as u64).to_le_bytes());
-    hash.update(event.name.as_bytes());
-    hash.update(&event.payload);
+    hash.update(&ltime.to_le_bytes());
+    hash.update(&(name.len() as u64).to_le_bytes());
+    hash.update(name.as_bytes());
+    hash.update(payload);
     hash.digest()
 }
 
@@ -246,10 +355,11 @@ mod tests {
     }
 
     fn send(events: &mut Events, now: Nanos, from: NodeIndex, audience: &[NodeIndex], ltime: u64) {
-        let number = events.begin(now, from, "deploy", nodes(audience), 0);
+        let number = events.begin(now, from, ("deploy", &[1], false), nodes(audience), 0);
         events.sending(number);
+        events.accepted(from, ltime, EventPath::Local);
         events.delivered(now, from, &event(ltime), 0);
-        events.end_input();
+        events.end_input(now, 0);
     }
 
     #[test]
@@ -263,6 +373,20 @@ mod tests {
         assert_eq!(delays, [vec![0, 200], vec![0]]);
         let twins: Vec<_> = events.twins().map(|(a, b)| (a.from, b.from)).collect();
         assert_eq!(twins, [(0, 1)]);
+    }
+
+    #[test]
+    fn a_coalesced_event_replaces_only_those_that_are_older_by_both_clocks() {
+        let mut events = Events::default();
+        // The second is refused, and the fourth comes from a node whose clock is behind.
+        for (now, ltime) in [(10, Some(5)), (20, None), (30, Some(7)), (40, Some(6))] {
+            let number = events.begin(now, 0, ("deploy", &[1], true), nodes(&[0, 1]), 0);
+            events.answered(now, 0, number, ltime);
+        }
+        events.delivered(1_000, 1, &event(7), 0);
+        let delays = Vec::from_iter(events.sent().iter().map(|it| it.reach.delays()));
+        assert_eq!(delays, [vec![990], vec![], vec![970], vec![]]);
+        assert_eq!(Vec::from_iter(events.sent().iter().map(|it| it.deliveries(1))), [0, 0, 1, 0]);
     }
 
     #[test]

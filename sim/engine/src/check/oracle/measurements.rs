@@ -1,5 +1,7 @@
 //! What the oracle has measured at the end of a run. Plain data.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
@@ -37,6 +39,8 @@ pub struct Membership {
     /// Verdicts against a live member that was reachable again, after a last ping or ack that a cut had dropped. They are no
     /// false positives.
     pub late_verdicts: u64,
+    /// For each member, the verdicts against it while it was paused or blocked, but not cut off. They are no false positives.
+    pub paused_verdicts: BTreeMap<NodeIndex, u64>,
     /// Each member that was declared failed while it was live, with the number of nodes that did so.
     pub accused: Vec<(NodeIndex, u32)>,
     /// How often a live member was declared failed and came back.
@@ -142,12 +146,24 @@ pub struct EventSpread {
     /// The nodes that were live when it was sent, its sender included; less those that stopped before
     /// they had it.
     pub audience: u32,
-    /// Delay after sending of each delivery in the audience, ascending; the sender's own 0 included.
+    /// Delay after sending of each delivery in the audience, ascending; the sender's own included. For a coalesced event, this
+    /// is when the node ran its handlers for the event, or for a newer one that replaced it.
     pub delays: Vec<Nanos>,
     /// Deliveries that came by push/pull.
     pub by_push_pull: u32,
     /// Datagrams sent by all nodes between sending and the last gossip delivery, per live node.
     pub packets_per_node: f64,
+    /// `None`: nodes deliver it as soon as they have it.
+    pub coalescing: Option<Coalescing>,
+}
+
+/// What the nodes' coalescers did to one event.
+#[derive(Clone, Debug, Serialize)]
+pub struct Coalescing {
+    /// The delay after which each node had the event, ascending. `None`: real agents do not show that.
+    pub received: Option<Vec<Nanos>>,
+    /// How many nodes ran a newer event of its name in its place.
+    pub replaced: usize,
 }
 
 /// How one query was acked and answered.

@@ -19,6 +19,7 @@ impl Oracle {
             reachable: self.events.sent().iter().map(reachable).collect(),
             held_back: std::mem::take(&mut self.held_back.events),
             late_verdicts: self.late_verdicts.count,
+            paused_verdicts: std::mem::take(&mut self.paused_verdicts),
             accused: self.accusations.accused(),
             flaps: self.accusations.flaps,
             member_events,

@@ -40,7 +40,15 @@ pub(super) fn events(results: &[SeedResult]) -> Vec<EventFigures> {
             let time = |it: &&EventSpread| reached(&it.delays, it.audience, permille).map(seconds);
             Quantiles::of(column.iter().map(time))
         };
+        let received = Quantiles::of(column.iter().filter_map(|it| {
+            Some(
+                reached(it.coalescing.as_ref()?.received.as_ref()?, it.audience, 1_000)
+                    .map(seconds),
+            )
+        }));
         EventFigures {
+            coalesced: column.iter().any(|it| it.coalescing.is_some()),
+            received_t100: Some(received).filter(|it| it.seeds > 0),
             name: event.name.clone(),
             index,
             t50: until(500),

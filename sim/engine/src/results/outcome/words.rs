@@ -15,13 +15,23 @@ const NAMES_SHOWN: usize = 3;
 #[must_use]
 pub fn expectation_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
     match kind {
+        ExpectKind::Figure(bound) => crate::results::figure_bounds::in_words(bound),
+        ExpectKind::FaultBegins { fault } => {
+            let aimed = scenario.servers().and_then(|it| it.aimed_fault(*fault));
+            format!(
+                "the fault at {} s with when = \"{}\" begins",
+                short_seconds(scenario.faults[*fault as usize].at),
+                aimed.map_or("", |it| it.trigger.name())
+            )
+        }
         ExpectKind::EventCoverage { event, coverage_ppm, events_ppm, within } => {
             let share = match *events_ppm {
                 PPM => String::new(),
                 ppm => format!("{} of the time, ", percent(ppm)),
             };
+            let whom = if scenario.coalesces(event) { "the handlers of " } else { "" };
             format!(
-                "{share}event \"{event}\" reaches {} of the nodes within {} s",
+                "{share}event \"{event}\" reaches {whom}{} of the nodes within {} s",
                 percent(*coverage_ppm),
                 short_seconds(*within)
             )
@@ -94,8 +104,7 @@ fn serf_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
             let count = count.map(|count| format!("{count} keys"));
             let primary = primary.as_ref().map(|_| "the given primary key".to_owned());
             let parts: Vec<String> = [count, primary].into_iter().flatten().collect();
-            let parts = parts.join(" and ");
-            format!("at {} s every live node has {parts}", short_seconds(*by))
+            format!("at {} s every live node has {}", short_seconds(*by), parts.join(" and "))
         }
         ExpectKind::Tags { nodes, tags, by } => {
             let pairs: Vec<String> =
@@ -117,10 +126,8 @@ fn serf_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
             format!("{} shuts itself down by {} s", scenario.node_name(*node), short_seconds(*by))
         }
         ExpectKind::ToldOnce { event, nodes } => {
-            format!(
-                "at the end {} have delivered event \"{event}\" exactly once",
-                who(scenario, nodes)
-            )
+            let who = who(scenario, nodes);
+            format!("at the end {who} have delivered event \"{event}\" exactly once")
         }
         ExpectKind::Queues { most, by } => format!(
             "at {} s no queue of a live node holds more than {most} messages",
@@ -129,7 +136,9 @@ fn serf_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
         ExpectKind::Up { nodes } => {
             format!("at the end {} are still running", who(scenario, nodes))
         }
-        ExpectKind::EventCoverage { .. }
+        ExpectKind::Figure(_)
+        | ExpectKind::FaultBegins { .. }
+        | ExpectKind::EventCoverage { .. }
         | ExpectKind::Detected { .. }
         | ExpectKind::NoFalseFailures
         | ExpectKind::ConvergedBy { .. }
