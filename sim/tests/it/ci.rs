@@ -92,6 +92,10 @@ fn a_snapshot_that_differs_names_the_changed_settings_before_the_figures() {
     write(dir, "a.snap", kept.split_once("  # setting").unwrap().0);
     assert_eq!(ends(0, dir, &same), "");
     assert!(ends(1, dir, &slower).contains("lists no settings"));
+
+    // The files of 0.2.0 have them.
+    write(dir, "a.snap", include_str!("../formats/snapshot-settings.snap"));
+    assert!(ends(1, dir, &slower).contains("network.latency = \"50ms\" (was \"1ms\")"));
 }
 
 #[test]

@@ -141,13 +141,17 @@ fn stored_files_of_every_version_are_read() {
         Document::from_bytes(&history).expect("a history of format 1").names,
         ["host1", "host2"]
     );
+    let history = fs::read(stored("history-omitted-since.json.gz")).expect("a history");
+    let history = Document::from_bytes(&history).expect("a history that reached its limit");
+    assert_eq!(history.omitted_since, Some(15_949_743));
 }
 
 #[test]
 fn stored_sweeps_are_merged_without_a_change() {
     // The second has a split and a query, whose figures were added to format 1. The third adds expectations and an
-    // outage without an end. The fourth adds a lower limit, a figure that was never reached, and a warning.
-    ["sweep-1", "sweep-0.1.6", "sweep-0.1.7", "sweep-limits"]
+    // outage without an end. The fourth adds a lower limit, a figure that was never reached, and a warning. The fifth
+    // adds the command that repeats the sweep.
+    ["sweep-1", "sweep-0.1.6", "sweep-0.1.7", "sweep-limits", "sweep-rerun"]
         .into_iter()
         .for_each(merges_without_a_change);
 }
