@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 
+use crate::stand_ins::may_have_key;
+
 /// Every problem of one scenario, ready to print: one message per line, in order of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScenarioErrors {
@@ -106,7 +108,12 @@ impl<'a> Problems<'a> {
     }
 
     fn set(&self, index: usize) -> String {
-        shortened(self.sets.get(index).map_or("", String::as_str))
+        let set = self.sets.get(index).map_or("", String::as_str);
+        // Errors end up in the logs of CI, so a value with a gossip key is left out.
+        match set.split_once('=') {
+            Some((path, value)) if may_have_key(value) => format!("{}=…", shortened(path)),
+            Some(_) | None => shortened(set),
+        }
     }
 
     /// How many so far.

@@ -99,6 +99,14 @@ fn a_snapshot_that_differs_names_the_changed_settings_before_the_figures() {
 }
 
 #[test]
+fn an_error_in_a_change_does_not_repeat_its_gossip_key() {
+    let dir = &folder("ci-key-in-error");
+    write(dir, "a.toml", GOSSIP);
+    let said = ends(2, dir, &format!("run a.toml --set config.encrypt_key={KEY}"));
+    assert!(said.contains("--set config.encrypt_key=…: ") && !said.contains(KEY), "{said}");
+}
+
+#[test]
 fn a_scenario_is_never_overwritten() {
     let dir = &folder("ci-overwrite");
     write(dir, "a.toml", GOSSIP);
