@@ -281,7 +281,7 @@ impl<'a> Missed<'a> {
             title: title.into(),
             subtitle: self.outcome.expected.clone(),
             x: Axis::to(if symbol == "s" { "seconds" } else { symbol }, end),
-            y: Axis::to(&format!("measured in {which}"), 1.0),
+            y: Axis::to(&format!("the figure in {which}"), 1.0),
             flags: limits.iter().map(limit).collect(),
             lanes: Lanes { rows, legend, ..Lanes::default() },
             ..Chart::default()
