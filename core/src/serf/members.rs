@@ -321,6 +321,7 @@ impl Serf {
         self.departed.remove(id);
         self.spare(id, cx);
         self.heal.iter_mut().for_each(|it| it.on_reaped(id));
+        self.catch_up.known.forget(id);
         if let Some(coordinates) = &mut self.coordinates {
             coordinates.forget(id);
         }

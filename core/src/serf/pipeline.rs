@@ -55,7 +55,6 @@ impl Serf {
         self.seeds.iter().for_each(|it| it.hold_names(held));
         self.mass_failure.iter().for_each(|it| it.hold_names(held));
         self.coordinates.iter().for_each(|it| it.hold_names(held));
-        self.catch_up.known.hold_names(held);
         self.departed.forced.hold_names(held);
     }
 

@@ -42,8 +42,9 @@ impl Known {
         }
     }
 
-    pub(in crate::serf) fn hold_names(&self, held: &mut Vec<NodeId>) {
-        held.extend(self.recent.iter().map(|it| it.0));
+    /// The node has reaped a member, whose ID may now go to another name.
+    pub fn forget(&mut self, member: NodeId) {
+        self.recent.retain(|it| it.0 != member);
     }
 
     /// The recent members, each with the milliseconds for which the node has known it.

@@ -278,6 +278,7 @@ impl Process {
     fn erase(&mut self, id: NodeId, step: &mut Step<'_>) -> Verdict {
         self.tell_member(MemberEventKind::Reap, id, true, step)?;
         self.coordinates.forget(id);
+        self.arrival.known.forget(id);
         let row = self.table.row(id);
         (row.status, row.ltime, row.forced) = (None, 0, None);
         self.table.changed_at = step.now;
