@@ -285,7 +285,7 @@ impl Leg {
                 Fate::Lost => "was lost".into(),
                 Fate::Burst => "was lost in a burst".into(),
                 Fate::TooLong => "exceeded the MTU".into(),
-                Fate::Once(_) | Fate::Twice(..) => "had not been read when the run ended".into(),
+                Fate::Once(_) | Fate::Twice(..) => "had not been read yet".into(),
             },
         }
     }
