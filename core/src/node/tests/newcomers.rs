@@ -77,8 +77,17 @@ fn who_joins_nobody_hears_events_late_but_hears_them() {
     let mut wire = restarted(5);
     assert_eq!(names(&wire, 2), [""; 0], "held");
     assert!(wire.node(2).serf.events.time() > 1, "its own events are later");
-    wire.run(seconds(2));
+    wire.run(seconds(10));
     assert_eq!(names(&wire, 2), ["e0", "e1", "e2", "e3", "e4"]);
+}
+
+#[test]
+fn gossip_without_an_age_waits_for_a_join_that_comes_seconds_after_the_start() {
+    let mut wire = restarted(5);
+    wire.run(seconds(5));
+    wire.command(2, Command::Join { seeds: vec![addr(0)], replay_events: false });
+    wire.run(seconds(15));
+    assert_eq!(names(&wire, 2), [""; 0]);
 }
 
 #[test]
@@ -112,7 +121,7 @@ fn a_flood_at_a_newcomer_is_bounded() {
         wire.input(0, Input::Datagram { from: addr(7), bytes: &bytes });
     }
     assert_eq!(wire.node(0).stats().dropped(DropReason::EventsFull), 2_000 - 512);
-    wire.run(seconds(1));
+    wire.run(seconds(10));
     assert_eq!(wire.user_events(0), 512, "the newest, each once");
 }
 

@@ -24,6 +24,8 @@ use crate::wire::serf::{decode_user_event, encode_user_event};
 
 /// How long after its start a node holds events: longer than an application needs to ask for a join.
 const START: u64 = SECOND;
+/// The same for a node that is told ages, and so holds only the events that have none. Members of 0.1.7 send events again for this long.
+const START_WITH_AGES: u64 = 10 * SECOND;
 /// How long after an attempt to join it does: longer than a seed needs to answer.
 const ATTEMPT: u64 = 10 * SECOND;
 /// Most events that are held. Beyond it the oldest go: they are the least likely to be new.
@@ -57,8 +59,9 @@ impl Newcomer {
             .collect_tree();
     }
 
-    pub(crate) fn new(now: Instant) -> Self {
-        Self { settles_at: now.plus_nanos(START), timer: None, held: BTreeMap::new(), bytes: 0 }
+    pub(crate) fn new(now: Instant, config: &Config) -> Self {
+        let hold = if config.rules().catch_up_events { START_WITH_AGES } else { START };
+        Self { settles_at: now.plus_nanos(hold), timer: None, held: BTreeMap::new(), bytes: 0 }
     }
 
     fn hold(&mut self, ltime: u64, message: Bytes, sent: Option<Moment>, stats: &mut Stats) {
@@ -104,7 +107,7 @@ impl Serf {
             self.queries.start_without_snapshot(now);
         }
         if self.events.time() <= 1 {
-            self.newcomer = Some(Box::new(Newcomer::new(now)));
+            self.newcomer = Some(Box::new(Newcomer::new(now, config)));
         }
     }
 
