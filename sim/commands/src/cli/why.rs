@@ -45,8 +45,6 @@ pub(super) fn why(args: &WhyArgs, program: &Program, console: &mut Console) -> E
         ));
         return Exit::Input;
     }
-    // Times are shown rounded down to the millisecond, so a whole millisecond includes all that is shown with it.
-    let at = at.map(|at| if at % 1_000 == 0 { document.duration.min(at + 999) } else { at });
     let text = match (&args.observer, &args.subject) {
         (Some(observer), Some(subject)) => view(&document, observer, subject, at, console),
         (server, _) => {
