@@ -8,7 +8,7 @@ use uwasa_core::trace::MemberStatus;
 use uwasa_sim_commands::search::swarm::trial::caught;
 use uwasa_sim_engine::world::application::Context;
 use uwasa_sim_engine::world::guest::Checked;
-use uwasa_sim_scenario::FaultKind::{Clock, Crash, Move, Rekey, Restart};
+use uwasa_sim_scenario::FaultKind::{Clock, Crash, Move, Rekey, Restart, WallClock, Wipe};
 use uwasa_sim_scenario::{Nanos, Scenario};
 
 use crate::calls::Calls;
@@ -49,7 +49,13 @@ pub(crate) fn fault_spans(scenario: &Scenario) -> impl Iterator<Item = (Nanos, N
     scenario.faults.iter().map(|it| {
         let is_instant = matches!(
             it.kind,
-            Crash { .. } | Restart { .. } | Move { .. } | Rekey { .. } | Clock { .. }
+            Crash { .. }
+                | Restart { .. }
+                | Wipe { .. }
+                | Move { .. }
+                | Rekey { .. }
+                | Clock { .. }
+                | WallClock { .. }
         );
         (it.at, it.until.unwrap_or(if is_instant { it.at } else { Nanos::MAX }))
     })

@@ -46,11 +46,12 @@ fn longest_delay(link: &Link) -> Option<Nanos> {
 
 fn disturbances(scenario: &Scenario, plan: &Servers) -> Vec<(Nanos, Nanos)> {
     let faults = scenario.faults.iter().map(|fault| {
-        use FaultKind::{Clock, Crash, Move, Rekey, Restart};
-        let is_instant = matches!(
-            fault.kind,
-            Clock { drift_ppm: 0, .. } | Crash { .. } | Move { .. } | Restart { .. } | Rekey { .. }
-        );
+        use FaultKind::{Clock, Crash, Move, Rekey};
+        let is_instant = fault.kind.restarted().is_some()
+            || matches!(
+                fault.kind,
+                Clock { drift_ppm: 0, .. } | Crash { .. } | Move { .. } | Rekey { .. }
+            );
         (fault.at, if is_instant { fault.at } else { fault.until.unwrap_or(Nanos::MAX) })
     });
     let actions = plan.actions.iter().map(|action| (action.at, action.until.unwrap_or(action.at)));
