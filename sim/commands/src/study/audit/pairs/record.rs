@@ -32,7 +32,7 @@ pub(super) struct Member {
     pub(super) ran: BTreeMap<Bytes, Run>,
     /// It has exchanged states with another member.
     has_met: bool,
-    /// When its first process started.
+    /// When the process started that first met another member.
     pub(super) started: Nanos,
     /// What it had run when that process asked for a replay.
     pub(super) before_replay: Option<Vec<Bytes>>,
@@ -127,6 +127,10 @@ impl Record {
         } else {
             let it = self.member(host);
             (it.has_restarted, it.skipped_before_restart) = (true, it.joined_at);
+            // The snapshot of a host that has met nobody continues no membership.
+            if !it.has_met {
+                it.started = at;
+            }
         }
     }
 
