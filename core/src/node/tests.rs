@@ -3,7 +3,6 @@
 mod absent;
 mod attacks;
 mod flight;
-mod history;
 mod hostile;
 mod joins;
 mod mass_failure;
@@ -21,6 +20,7 @@ mod rules;
 mod same_cluster;
 mod serf;
 mod slow;
+mod strangers;
 mod tables;
 mod traces;
 mod verdicts;

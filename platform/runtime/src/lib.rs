@@ -17,7 +17,6 @@ pub mod service;
 #[cfg(feature = "program")]
 pub mod signal;
 pub mod stdout;
-pub mod suspension;
 pub mod udp;
 pub mod usage;
 pub mod zone;

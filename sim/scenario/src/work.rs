@@ -239,6 +239,5 @@ fn encoded_len(name: &str, payload: &[u8]) -> usize {
         name,
         payload: Some(payload),
         coalesce: false,
-        age: None,
     })
 }

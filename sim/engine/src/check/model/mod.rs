@@ -15,7 +15,6 @@ macro_rules! ensure {
     }};
 }
 
-mod ages;
 mod arrival;
 mod commands;
 mod conflict;
@@ -42,6 +41,7 @@ mod retries;
 mod shares;
 mod snapshot;
 mod step;
+mod strangers;
 mod streams;
 mod suspicion;
 mod table;
@@ -74,8 +74,7 @@ enum Stop {
 
 const PAGE: &str = "docs/protocol.md";
 /// The section of it that each part of the model begins with.
-const SECTIONS: [(&str, &str); 24] = [
-    ("ages", "ages"),
+const SECTIONS: [(&str, &str); 23] = [
     ("arrival", "missed-events"),
     ("commands", "joining"),
     ("conflict", "name-conflicts"),
@@ -106,10 +105,7 @@ impl Stop {
     #[track_caller]
     fn broken(text: String) -> Self {
         let part = std::panic::Location::caller().file().trim_end_matches(".rs");
-        let section = SECTIONS
-            .iter()
-            .find(|it| part.rsplit(['/', '\\']).next() == Some(it.0))
-            .map_or("overview", |it| it.1);
+        let section = SECTIONS.iter().find(|it| part.ends_with(it.0)).map_or("overview", |it| it.1);
         Self::Broken(text + &format!(" ({PAGE}#{section})"))
     }
 }
@@ -189,7 +185,6 @@ impl GossipChecker for Checker {
                 started.map(|it| _ = self.processes.insert(moment.node, Ok(Box::new(it))))
             }
             (_, None) | (Io::NoncesRenewed, _) => return,
-            (Io::LostTime(nanos), Some(process)) => return process.lost_time += nanos,
             (Io::Stuck, _) => Err(Stop::Undecided("loops that are stuck in a send")),
             (Io::Input { now, input }, _) => return self.recording.begin(now, Some(input)),
             (Io::RejoinSeeds { now, op, seeds, .. }, _) => {
