@@ -46,6 +46,7 @@ pub enum Feature {
     StateCheck,
     Readiness,
     History,
+    Doctor,
 }
 
 impl Feature {
@@ -58,6 +59,7 @@ impl Feature {
             Self::StateCheck => has(ActionKind::Diverge) || has(ActionKind::Verify),
             Self::Readiness => has(ActionKind::AskReady),
             Self::History => servers.history.is_some(),
+            Self::Doctor => has(ActionKind::Doctor),
         }
     }
 }
@@ -328,6 +330,11 @@ pub const INVARIANTS: &[Definition] = &[
         name: "history",
         statement: "Every state that a server's history offers as committed was the cluster's at that index.",
         scope: Scope::With(Feature::History),
+    },
+    Definition {
+        name: "diagnosis",
+        statement: "The doctor answers in time, and in a settled cluster reports lost servers and no trouble that is over.",
+        scope: Scope::With(Feature::Doctor),
     },
     Definition {
         name: "right_datacenter",

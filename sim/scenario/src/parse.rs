@@ -10,10 +10,10 @@ use super::draws::{self, Attempt, Chance};
 use super::fault::{self, Placed};
 use super::federation::{self, Part};
 use super::field::{Field, Table};
-use super::invariants::INVARIANTS;
+use super::invariants::{Feature, INVARIANTS};
 use super::problem::{Problems, ScenarioErrors};
-use super::{expect, hash, lives, network, nodes, script, servers, settings, start, work};
-use crate::{Nanos, Scenario, Source, Spec, Start};
+use super::{expect, hash, lives, network, nodes, script, servers, settings, start, tags, work};
+use crate::{Nanos, NodeSpec, Scenario, Source, Spec, Start, Work, WorkKind};
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
@@ -117,7 +117,7 @@ fn build(
     let duration = duration(&mut table, problems);
     let series_bucket = series_bucket(&mut table, duration, problems);
     let mut script = script::Draft::default();
-    let nodes::Nodes { specs, names, regions, takers, like_serf, arrivals } =
+    let nodes::Nodes { mut specs, names, regions, takers, like_serf, arrivals } =
         nodes::read(&mut table, duration, &mut script, problems);
     let mut settings = settings::read(&mut table, problems);
     let network = network::read(&mut table, &regions, problems);
@@ -130,7 +130,10 @@ fn build(
     settings.check_rekeys(&faults, problems);
     settings.check_names(&specs, problems);
     let around = work::Around { duration, names: &names, specs: &specs, config: &settings.config };
-    let workload = work::read(&mut table, &around, arrivals.leaves, problems);
+    let mut workload = work::read(&mut table, &around, arrivals.leaves, problems);
+    if servers.as_ref().is_some_and(|it| Feature::Doctor.is_in(it)) {
+        announce_releases(&mut specs, &mut workload);
+    }
     settings.coalesce_events(&workload, servers.is_some(), problems);
     let script = script.finish(servers.is_some(), problems);
     if let Start::Warm = start {
@@ -172,6 +175,16 @@ fn build(
         ..Scenario::new(specs, settings.config.clone(), network, duration?)
     };
     Some(Scenario { config_hash: hash::config_hash(&scenario), ..scenario })
+}
+
+/// Gives all hosts the tag that `consul doctor` looks for, at their start and whenever they get new tags.
+fn announce_releases(specs: &mut [NodeSpec], workload: &mut [Placed<Work>]) {
+    specs.iter_mut().for_each(|spec| tags::announce_release(&mut spec.tags));
+    for work in workload {
+        if let WorkKind::SetTags { tags, .. } = &mut work.value.kind {
+            tags::announce_release(tags);
+        }
+    }
 }
 
 fn duration(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Nanos> {

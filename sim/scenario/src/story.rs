@@ -156,6 +156,7 @@ fn action_words(
         ActionKind::ClaimClients => (format!("{who} claims the clients"), "", "claims"),
         ActionKind::Diverge => (format!("state of {who} diverges"), "", "divergences"),
         ActionKind::Verify => ("states verified".into(), "", "verifications"),
+        ActionKind::Doctor => (format!("doctor on {who}"), "", "runs of doctor"),
         ActionKind::AskReady => {
             (format!("readiness of {who} polled"), "polls end", "readiness polls")
         }

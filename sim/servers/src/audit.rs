@@ -3,18 +3,20 @@
 
 mod cases;
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use uwasa_consul_core::doctor::{Code, Finding, HostFacts, build_tag};
+use uwasa_consul_core::doctor::{Assessment, Code, Finding, HostFacts, build_tag};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::rng::Rng;
 use uwasa_sim_engine::run::plugin::{Diagnosed, Outcome};
 use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_engine::world::World;
 use uwasa_sim_scenario::{Nanos, NodeIndex, ScenarioErrors, Spec};
 
 use crate::ServerPlugin;
-use crate::cluster::doctor::Patient;
+use crate::cluster::Cluster;
 use cases::{LOOK_ALIKES, TROUBLES};
 
 const SECOND: Nanos = 1_000_000_000;
@@ -138,6 +140,24 @@ fn index(host: u64) -> NodeIndex {
     NodeIndex::try_from(host - 1).expect("a case has few hosts")
 }
 
+fn cluster<'a>(world: &'a mut World<'_>) -> &'a mut Cluster {
+    let application = world.application.as_deref_mut();
+    application.and_then(|it| (it as &mut dyn Any).downcast_mut()).expect("the world has servers")
+}
+
+/// Runs the world until the agent of this host has its answer; `None` if that agent does not run, or ends meanwhile.
+fn examine(
+    world: &mut World<'_>,
+    asked: NodeIndex,
+    planted: BTreeMap<NodeIndex, HostFacts>,
+) -> Option<Assessment> {
+    cluster(world).doctor.planted = planted;
+    cluster(world).examine(asked);
+    world.settle_application(false);
+    while cluster(world).is_examining(asked) && world.step(Nanos::MAX) {}
+    cluster(world).doctor.answer.take()
+}
+
 /// The seeds go through all kinds of cases in turn, the healthy ones first.
 pub(crate) fn run_case(seed: u64, sets: &[String]) -> Result<Diagnosed, ScenarioErrors> {
     let kinds = [LOOK_ALIKES, TROUBLES].concat();
@@ -162,7 +182,7 @@ pub(crate) fn run_case(seed: u64, sets: &[String]) -> Result<Diagnosed, Scenario
         case.asked.or((case.number(0, 1) == 0 && hosts.contains(&server)).then_some(server));
     let runs = |host: &u64| world.node(index(*host)).is_some();
     let asked = first.into_iter().chain(hosts).find(runs).unwrap_or(1);
-    let assessment = Patient { world, planted: &case.planted }.examine(index(asked));
+    let assessment = examine(world, index(asked), std::mem::take(&mut case.planted));
     let describe = |it: &Finding| format!("{} {}", it.code.as_str(), it.nodes.join(","));
     Ok(Diagnosed {
         case: name,

@@ -13,7 +13,7 @@ mod choice;
 mod commands;
 mod direct;
 mod disk;
-pub(super) mod doctor;
+mod doctor;
 mod egress;
 pub(super) mod gateway;
 mod history;
@@ -50,6 +50,7 @@ use super::queue::Queue;
 use super::tcp::{Links, TcpEvent};
 use uwasa_sim_engine::fact::{Moment, ServerFact};
 use uwasa_sim_engine::world::application::{Context, Effect};
+use uwasa_sim_engine::world::host::ProcessId;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Servers};
 
 use actions::Roles;
@@ -124,6 +125,11 @@ enum Event {
         host: NodeIndex,
         action: u32,
     },
+    /// The examination of `consul doctor` takes in what has arrived.
+    Examine {
+        host: NodeIndex,
+        life: u32,
+    },
     /// A server fires the next event of its claim.
     Claim(NodeIndex),
     /// The tool that keeps the tokens of a host looks at them.
@@ -183,6 +189,7 @@ pub(crate) struct Cluster {
     originals: strays::Originals,
     signings: certificates::Signings,
     aimed: triggers::Stages,
+    pub(crate) doctor: doctor::Doctor,
     ledger: Ledger,
     views: views::Views,
     roles: Roles,
@@ -246,6 +253,7 @@ impl Cluster {
             originals: strays::Originals::default(),
             signings: certificates::Signings::default(),
             aimed: BTreeMap::new(),
+            doctor: doctor::Doctor::default(),
             ledger: Ledger::new(scenario, &plan),
             views: views::Views::default(),
             roles: Roles::new(Rng::from_seed_stream(key, ROLE_STREAM)),
@@ -275,6 +283,9 @@ impl Cluster {
             Event::Batch { host, action } => self.run_batch(host, action),
             Event::Strike { fault, host } => self.begin_aimed(fault, host),
             Event::AskReady { host, action } => self.ask_ready(host, action),
+            Event::Examine { host, life } => {
+                self.give_doctor(ProcessId { host, life }, doctor::Work::Poll);
+            }
             Event::Claim(host) => self.fire_claim(host),
             Event::Provision(host) => self.provision(host),
             Event::CertificateTick(host) => self.tick_certificates(host),

@@ -17,6 +17,7 @@ mod config_files;
 mod datacenters;
 mod determinism;
 mod discovery;
+mod doctor;
 mod figures;
 mod files;
 mod flight;

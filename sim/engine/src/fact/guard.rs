@@ -1,4 +1,4 @@
-//! What the checkers of rate limits, certificates, the state check and the choice of a cluster observe.
+//! What the checkers of rate limits, certificates, the state check, the choice of a cluster and `consul doctor` observe.
 
 use uwasa_sim_base::{Nanos, NodeIndex};
 
@@ -96,4 +96,16 @@ pub enum ChoiceFact {
     Obeys(u64),
     /// The client's own cluster, at its start and after each change. `is_stray`: all its running servers are retired, or copies.
     Uses { cluster: u64, is_stray: bool },
+}
+
+/// A run of `consul doctor` at this agent.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum DoctorFact {
+    Begins,
+    Answers {
+        /// The code of each finding, with the hosts that it blames.
+        findings: Vec<(&'static str, Vec<NodeIndex>)>,
+        /// The live members that announce a release with reports, and have sent none.
+        silent: Vec<NodeIndex>,
+    },
 }

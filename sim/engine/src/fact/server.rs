@@ -330,6 +330,7 @@ pub enum ServerFact {
     Certificate(super::guard::CertificateFact),
     State(super::guard::StateFact),
     Choice(super::guard::ChoiceFact),
+    Doctor(super::guard::DoctorFact),
     /// The token of an instance, or else of its agent, gains or loses its rights, at the first server that applies it.
     OwnToken {
         host: NodeIndex,

@@ -8,11 +8,13 @@ use std::fmt::Debug;
 use uwasa_core::command::Command;
 use uwasa_core::event::{MemberEvent, UserEvent};
 use uwasa_core::node::Node;
-use uwasa_core::pool::Pool;
+use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::time::Instant;
+use uwasa_core::why::Evidence;
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario};
 
 use super::host::{Host, ProcessId};
+use super::tap::Tapped;
 use crate::clock::Clock;
 use crate::digest::Digest;
 use crate::fact::WorldView;
@@ -51,6 +53,9 @@ pub trait HostSoftware: Any + Debug + Send {
 
     /// The gossip node of a process delivers a user event.
     fn on_user_event(&mut self, _process: ProcessId, _event: &UserEvent) {}
+
+    /// The gossip node of a process reports a query, a reply to one of its own, or the result of a path test.
+    fn on_tapped(&mut self, process: ProcessId, told: Tapped);
 
     /// The contact of the process on this host with its cluster, which decides whether it joins its seeds again.
     fn contact(&self, host: NodeIndex, now: Instant) -> Contact;
@@ -97,6 +102,8 @@ pub struct Context<'a> {
     pub hosts: &'a [Host],
     pub nodes: &'a [Option<Node>],
     pub pool: &'a Pool,
+    /// What each node keeps for `why`; empty unless it was asked for.
+    pub evidence: &'a [Evidence],
     pub digest: &'a mut Digest,
     pub notes: &'a mut Vec<String>,
 }
@@ -143,6 +150,10 @@ pub enum Effect {
     Restart(NodeIndex),
     /// The trigger of this fault has come.
     BeginFault(u32),
-    /// The gossip node of the host broadcasts a user event.
+    /// The gossip node of the host broadcasts a user event or a query.
     Broadcast(NodeIndex, Box<Command>),
+    /// It answers a query.
+    Respond(NodeIndex, Box<Command>),
+    /// It pings a member with a datagram of full size and over TCP.
+    TestPath(NodeIndex, NodeId),
 }

@@ -9,6 +9,7 @@ use super::application::{Context, Effect, HostSoftware, Pending};
 use super::workload::OperationKind;
 use crate::fact::{End, GroundTruth};
 use crate::net::{EngineEvent, Power};
+use crate::observer::Call;
 
 impl World<'_> {
     /// The application does what is due at `at`.
@@ -88,6 +89,10 @@ impl World<'_> {
             Effect::Broadcast(host, event) => {
                 return self.issue(host, OperationKind::Other, *event);
             }
+            Effect::Respond(host, response) => {
+                return self.issue(host, OperationKind::Answer, *response);
+            }
+            Effect::TestPath(host, member) => return self.call(host, Call::TestPath(member)),
             Effect::Crash(host) => self.crash(host),
             Effect::Boot { host, life } => {
                 let presence = self.fabric.presence(host);

@@ -25,6 +25,7 @@ macro_rules! context {
             hosts: &$world.hosts,
             nodes: &$world.nodes,
             pool: &$world.pool,
+            evidence: &$world.evidence,
             digest: &mut $world.digest,
             notes: &mut $world.notes,
         }
@@ -71,6 +72,7 @@ use crate::net::streams::Streams;
 use crate::net::{EngineEvent, Fabric};
 use crate::observer::Observers;
 use uwasa_sim_base::NodeSet;
+use uwasa_sim_scenario::invariants::Feature;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario, Start};
 
 use application::HostSoftware;
@@ -165,8 +167,6 @@ pub struct World<'a> {
     pub changed_views: Option<BTreeSet<NodeIndex>>,
     /// What each node keeps for `why`, as an agent does; empty unless it was asked for.
     evidence: Vec<uwasa_core::why::Evidence>,
-    /// What nodes have told a driver outside the world; `None` if there is none.
-    tapped: Option<Vec<(NodeIndex, tap::Tapped)>>,
     /// `None` unless the scenario cuts links.
     last_pings: Option<last_pings::LastPings>,
 }
@@ -229,7 +229,6 @@ impl<'a> World<'a> {
             observers,
             changed_views: None,
             evidence: Vec::new(),
-            tapped: None,
             last_pings: None,
         };
         for disk in world.hosts.iter_mut().filter_map(|it| it.disk.as_mut()) {
@@ -245,6 +244,9 @@ impl<'a> World<'a> {
         }
         if guest.is_some() || self.buggify_driver.is_some() {
             self.outbox.accept_messages();
+        }
+        if self.scenario.servers.as_ref().is_some_and(|it| Feature::Doctor.is_in(it)) {
+            self.keep_evidence();
         }
         self.guest = guest;
         self.plan_scenario();

@@ -1,4 +1,4 @@
-//! Lets code outside a world use its gossip nodes as the driver of an agent does: it sends queries, answers them, and tests paths.
+//! Hands the application of a world what the driver of an agent gets from its gossip node: queries, replies and the results of path tests.
 
 use bytes::Bytes;
 use uwasa_core::event::{Event, QueryEvent};
@@ -7,12 +7,12 @@ use uwasa_core::pool::NodeId;
 use uwasa_sim_scenario::NodeIndex;
 
 use super::World;
-use crate::observer::Call;
+use super::host::ProcessId;
 
 /// What a node tells its driver.
 #[derive(Debug)]
 pub enum Tapped {
-    Query(QueryEvent),
+    Query(Box<QueryEvent>),
     Ack {
         from: Box<str>,
     },
@@ -28,39 +28,37 @@ pub enum Tapped {
 }
 
 impl World<'_> {
-    /// What the nodes have told since the last call. The first call starts the recording, which needs [`Self::keep_evidence`].
-    pub fn take_tapped(&mut self) -> Vec<(NodeIndex, Tapped)> {
-        self.tapped.replace(Vec::new()).unwrap_or_default()
-    }
-
-    /// Pings a member with a datagram of full size and over TCP.
-    pub fn test_path(&mut self, node: NodeIndex, member: NodeId) {
-        self.call(node, Call::TestPath(member));
-    }
-
     pub(super) fn tap_event(&mut self, node: NodeIndex, event: &Event) {
-        let Some(tapped) = &mut self.tapped else { return };
-        let told = match event.clone() {
-            Event::Query(query) => Tapped::Query(*query),
-            Event::QueryAck { from, .. } => Tapped::Ack { from },
-            Event::QueryResponse { from, payload, .. } => Tapped::Response { from, payload },
+        if self.application.is_none() {
+            return;
+        }
+        let told = match event {
+            Event::Query(query) => Tapped::Query(query.clone()),
+            Event::QueryAck { from, .. } => Tapped::Ack { from: from.clone() },
+            Event::QueryResponse { from, payload, .. } => {
+                Tapped::Response { from: from.clone(), payload: payload.clone() }
+            }
             Event::KeyringChanged { .. }
             | Event::ShutDown(_)
             | Event::Members(_)
-            | Event::User(_) => {
-                return;
-            }
+            | Event::User(_) => return,
         };
-        tapped.push((node, told));
+        self.tap(node, told);
     }
 
+    /// Nodes write notes only after [`Self::keep_evidence`].
     pub(super) fn tap_note(&mut self, node: NodeIndex, note: &Note) {
-        if let Some(tapped) = &mut self.tapped
-            && let Note::PathAcked { node: member }
-            | Note::StreamPinged { node: member, outcome: StreamPing::Acked } = *note
+        if let Note::PathAcked { node: member }
+        | Note::StreamPinged { node: member, outcome: StreamPing::Acked } = *note
         {
             let is_stream = matches!(note, Note::StreamPinged { .. });
-            tapped.push((node, Tapped::PathAcked { member, is_stream }));
+            self.tap(node, Tapped::PathAcked { member, is_stream });
+        }
+    }
+
+    fn tap(&mut self, host: NodeIndex, told: Tapped) {
+        if let Some(application) = &mut self.application {
+            application.on_tapped(ProcessId { host, life: self.fabric.presence(host).life }, told);
         }
     }
 }

@@ -39,7 +39,7 @@ pub(crate) const FAULTS: [&str; 22] = [
 /// The `[[fault]]` keys that become restarts.
 pub(super) const RESTARTS: [&str; 2] = ["add_server", "replace_server"];
 /// The `[[work]]` keys that become actions.
-pub const OPERATIONS: [&str; 15] = [
+pub const OPERATIONS: [&str; 16] = [
     "remove_server",
     "terminate",
     "backup",
@@ -55,6 +55,7 @@ pub const OPERATIONS: [&str; 15] = [
     "ready",
     "replace_ca",
     "claim_clients",
+    "doctor",
 ];
 
 const FAILURES: [(&str, Failure); 3] =
@@ -159,8 +160,9 @@ fn action(
             field.refuse(format!("{name} cannot become a server: {remedy}"), problems);
             return None;
         }
-        let is_fit = matches!(kind, ActionKind::Terminate | ActionKind::SlowDownload)
-            || are_servers(&hosts, &field, around, problems);
+        let is_fit =
+            matches!(kind, ActionKind::Terminate | ActionKind::SlowDownload | ActionKind::Doctor)
+                || are_servers(&hosts, &field, around, problems);
         is_fit.then_some((kind, hosts))
     });
     table.finish(&HINTS, problems);

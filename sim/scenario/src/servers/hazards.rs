@@ -72,6 +72,7 @@ pub(super) fn read(
         "truncate_disk" => ActionKind::TruncateDisk,
         "diverge" => ActionKind::Diverge,
         "verify" => ActionKind::Verify,
+        "doctor" => ActionKind::Doctor,
         "ready" => ActionKind::AskReady,
         "remove_peer" => ActionKind::RemovePeer,
         "confirm_move" => ActionKind::ConfirmMove,

@@ -260,6 +260,8 @@ pub enum ActionKind {
     ReplaceCa,
     /// `claim_clients`: the server tells the waiting clients to use its cluster.
     ClaimClients,
+    /// `doctor`: the agent examines the datacenter.
+    Doctor,
 }
 
 impl ActionKind {

@@ -24,6 +24,7 @@ mod blocking_queries;
 mod catalog_converges;
 mod certificates;
 mod check_status;
+mod diagnosis;
 mod divergence;
 mod durability;
 mod fails_fast;
@@ -78,6 +79,7 @@ pub(super) fn of_cluster(name: &str) -> Box<dyn ClusterChecker> {
         "certificates" => Box::<certificates::Checker>::default(),
         "divergence" => Box::<divergence::Checker>::default(),
         "readiness" => Box::<readiness::Checker>::default(),
+        "diagnosis" => Box::<diagnosis::Checker>::default(),
         "history" => Box::<history::Checker>::default(),
         "revocation" => Box::new(rights::Checker::of_revocation()),
         "rights" => Box::<rights::Checker>::default(),

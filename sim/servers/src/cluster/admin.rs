@@ -52,6 +52,8 @@ impl Cluster {
             && it.server().is_none_or(|it| it.hello().cluster.is_none())
         {
             Some("runs no server of a cluster")
+        } else if kind == ActionKind::Doctor && it.process.is_none() {
+            Some("runs no agent")
         } else if kind == ActionKind::RemovePeer && self.leader().is_none() {
             Some("cannot be removed without a leader")
         } else if kind != ActionKind::TransferLeader {

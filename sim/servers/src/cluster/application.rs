@@ -9,6 +9,7 @@ use uwasa_sim_engine::fact::WorldView;
 use uwasa_sim_engine::observer::Observers;
 use uwasa_sim_engine::world::application::{Context, HostSoftware, Pending};
 use uwasa_sim_engine::world::host::ProcessId;
+use uwasa_sim_engine::world::tap::Tapped;
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Role, Scenario, fault_label};
 
 use super::Cluster;
@@ -94,6 +95,10 @@ impl HostSoftware for Cluster {
 
     fn on_user_event(&mut self, process: ProcessId, event: &UserEvent) {
         self.pass_claim_on(process, event);
+    }
+
+    fn on_tapped(&mut self, process: ProcessId, told: Tapped) {
+        self.pass_to_doctor(process, told);
     }
 
     fn contact(&self, host: NodeIndex, now: Instant) -> Contact {

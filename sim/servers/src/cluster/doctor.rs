@@ -1,120 +1,166 @@
 //! Runs `consul doctor` at a simulated agent. Its queries, the reports and the path tests cross the simulated network.
 
-use std::any::Any;
 use std::collections::BTreeMap;
 
 use uwasa_consul_core::doctor::{
-    Assessment, Examination, HostFacts, Member, QUERY, Report, Step, judge,
+    Assessment, Examination, Finding, HostFacts, Member, QUERY, Report, Step, Survey, judge, listed,
 };
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::command::Command;
-use uwasa_core::time::Instant;
 use uwasa_core::wire;
-use uwasa_sim_engine::world::World;
+use uwasa_sim_base::nanos_text;
+use uwasa_sim_engine::fact::ServerFact;
+use uwasa_sim_engine::fact::guard::DoctorFact;
+use uwasa_sim_engine::world::application::Effect;
+use uwasa_sim_engine::world::host::ProcessId;
 use uwasa_sim_engine::world::tap::Tapped;
-use uwasa_sim_engine::world::workload::OperationKind;
-use uwasa_sim_scenario::{Nanos, NodeIndex};
+use uwasa_sim_scenario::{Nanos, NodeIndex, format_duration};
 
+use super::host::Task;
 use super::lifecycle::node_id;
-use super::{Cluster, MILLISECOND};
+use super::{Cluster, Context, Event, MILLISECOND};
 
 /// How often the examination is polled, as in `consul`.
 const POLL_INTERVAL: Nanos = 50 * MILLISECOND;
+/// The most hosts that a note names for one finding.
+const NAMES_MAX: usize = 5;
 
-/// A world with servers, and the facts of its hosts that the simulator has no model for: files of certificates, and resources.
-pub(crate) struct Patient<'a, 'b> {
-    pub(crate) world: &'a mut World<'b>,
-    pub(crate) planted: &'a BTreeMap<NodeIndex, HostFacts>,
+/// What `sim audit doctor` gives the agents, and gets from them.
+#[derive(Default)]
+pub(crate) struct Doctor {
+    /// The facts of hosts that the simulator has no model for: files of certificates, and resources.
+    pub(crate) planted: BTreeMap<NodeIndex, HostFacts>,
+    /// The latest answer of any agent.
+    pub(crate) answer: Option<Assessment>,
 }
 
-impl Patient<'_, '_> {
-    /// Runs the world until the agent of this host has its answer; `None` if that agent does not run.
-    pub(crate) fn examine(&mut self, asked: NodeIndex) -> Option<Assessment> {
-        self.world.take_tapped();
-        let (name, own) = (self.world.scenario.node_name(asked), self.report(asked)?);
-        let (mut examination, first) =
-            Examination::begin(name, self.members(asked), own, self.now(asked));
-        let mut steps = Some(vec![first]);
-        while let Some(due) = steps {
-            due.into_iter().for_each(|step| self.carry_out(asked, step));
-            let next = self.world.now() + POLL_INTERVAL;
-            while self.world.step(next) {
-                for (host, told) in self.world.take_tapped() {
-                    self.on_tapped(host, told, (host == asked).then_some(&mut examination));
-                }
-            }
-            self.world.run_until(next);
-            steps = examination.poll(self.now(asked));
-        }
-        Some(judge(&examination.finish(self.members(asked), self.report(asked)?, self.now(asked))))
+/// What `consul doctor` makes an agent do.
+pub(super) enum Work {
+    Begin,
+    Poll,
+    Take(Tapped),
+}
+
+impl Cluster {
+    /// Asks the agent of this host to examine the datacenter.
+    pub(crate) fn examine(&mut self, host: NodeIndex) {
+        self.give(host, Task::Doctor(Work::Begin));
     }
 
-    fn carry_out(&mut self, asked: NodeIndex, step: Step) {
-        match step {
-            Step::Query(query) => {
-                self.world.issue(asked, OperationKind::Other, Command::Query(query))
+    pub(crate) fn is_examining(&self, host: NodeIndex) -> bool {
+        self.hosts[host as usize].process.as_ref().is_some_and(|it| it.examination.is_some())
+    }
+
+    pub(super) fn pass_to_doctor(&mut self, process: ProcessId, told: Tapped) {
+        let is_wanted = match &told {
+            Tapped::Query(query) => &*query.name == QUERY,
+            Tapped::Ack { .. } | Tapped::Response { .. } | Tapped::PathAcked { .. } => {
+                self.hosts.len() > process.host as usize && self.is_examining(process.host)
             }
-            Step::TestPath(name) => {
-                self.world
-                    .pool
-                    .find(&name)
-                    .into_iter()
-                    .for_each(|it| self.world.test_path(asked, it));
-            }
+        };
+        if is_wanted {
+            self.give_doctor(process, Work::Take(told));
         }
     }
 
-    fn on_tapped(&mut self, host: NodeIndex, told: Tapped, examination: Option<&mut Examination>) {
-        match (told, examination) {
-            (Tapped::Query(query), _) if &*query.name == QUERY => {
-                let Some(report) = self.report(host) else { return };
-                let payload = report.encode(self.world.scenario.node_name(host)).into();
+    pub(super) fn give_doctor(&mut self, ProcessId { host, life }: ProcessId, work: Work) {
+        if self.hosts.get(host as usize).is_some_and(|it| it.life == life) {
+            self.give(host, Task::Doctor(work));
+        }
+    }
+
+    pub(super) fn run_doctor(&mut self, host: NodeIndex, work: Work, context: &mut Context<'_>) {
+        let (name, now) = (context.scenario.node_name(host), context.local(host));
+        let Some(process) = self.process(host) else { return };
+        match (work, &mut process.examination) {
+            (Work::Take(Tapped::Query(query)), _) => {
+                let payload = self.own_report(host, context).encode(name).into();
                 let response = Command::Respond { query: query.id, payload };
-                self.world.issue(host, OperationKind::Answer, response);
+                self.effects.push(Effect::Respond(host, Box::new(response)));
             }
-            (Tapped::Response { from, payload }, Some(it)) => {
-                it.on_report(&from, &payload, self.now(host))
+            (Work::Begin, None) => {
+                let (members, own) = (self.members(host, context), self.own_report(host, context));
+                let (examination, first) = Examination::begin(name, members, own, now);
+                if let Some(process) = self.process(host) {
+                    process.examination = Some((Box::new(examination), context.fabric.now));
+                }
+                self.facts.emit(host, ServerFact::Doctor(DoctorFact::Begins));
+                self.take_steps(host, vec![first], context);
             }
-            (Tapped::Ack { from }, Some(it)) => it.on_ack(&from),
-            (Tapped::PathAcked { member, is_stream }, Some(it)) => {
-                it.on_path(self.world.pool.name(member), !is_stream, is_stream);
+            (Work::Begin, Some(_)) => {
+                let at = nanos_text(self.facts.now);
+                context.notes.push(format!(
+                    "at {at} \"doctor on {name}\" had no effect: {name} is still examining the datacenter."
+                ));
             }
-            _ => {}
+            (Work::Poll, Some((examination, _))) => match examination.poll(now) {
+                Some(steps) => self.take_steps(host, steps, context),
+                None => self.end_examination(host, context),
+            },
+            (Work::Take(Tapped::Response { from, payload }), Some((examination, _))) => {
+                examination.on_report(&from, &payload, now);
+            }
+            (Work::Take(Tapped::Ack { from }), Some((examination, _))) => examination.on_ack(&from),
+            (Work::Take(Tapped::PathAcked { member, is_stream }), Some((examination, _))) => {
+                examination.on_path(context.pool.name(member), !is_stream, is_stream);
+            }
+            (Work::Poll | Work::Take(_), None) => {}
         }
     }
 
-    fn cluster(&self) -> &Cluster {
-        let application = self.world.application.as_deref();
-        application.and_then(|it| (it as &dyn Any).downcast_ref()).expect("the world has servers")
+    /// Carries out steps of the examination, and plans its next poll.
+    fn take_steps(&mut self, host: NodeIndex, steps: Vec<Step>, context: &Context<'_>) {
+        self.effects.extend(steps.into_iter().filter_map(|step| match step {
+            Step::Query(query) => Some(Effect::Broadcast(host, Box::new(Command::Query(query)))),
+            Step::TestPath(name) => Some(Effect::TestPath(host, context.pool.find(&name)?)),
+        }));
+        let life = self.hosts[host as usize].life;
+        self.queue
+            .push(self.facts.now.saturating_add(POLL_INTERVAL), Event::Examine { host, life });
     }
 
-    fn now(&self, host: NodeIndex) -> Instant {
-        self.world.local_now(host)
+    fn end_examination(&mut self, host: NodeIndex, context: &mut Context<'_>) {
+        let Some((examination, began)) = self.process(host).and_then(|it| it.examination.take())
+        else {
+            return;
+        };
+        let (members, own) = (self.members(host, context), self.own_report(host, context));
+        let survey = examination.finish(members, own, context.local(host));
+        let assessment = judge(&survey);
+        let (at, name) = (nanos_text(self.facts.now), &survey.asked);
+        // Notes that differ only in their numbers are merged. A time such as `10s` is a word, and keeps the answers of two calls apart.
+        let (began, answer) = (format_duration(began), describe(&assessment));
+        context.notes.push(format!("at {at} doctor on {name}, called at {began}, found {answer}."));
+        self.facts.emit(host, ServerFact::Doctor(as_fact(&survey, &assessment, context)));
+        self.doctor.answer = Some(assessment);
     }
 
-    fn report(&self, host: NodeIndex) -> Option<Report> {
-        let (cluster, now) = (self.cluster(), self.now(host));
-        let it = cluster.hosts.get(host as usize)?;
-        let (agent, mut facts) =
-            (it.agent()?, self.planted.get(&host).cloned().unwrap_or_default());
-        for name in agent.reporter(now).failed_members() {
-            let why = self.world.pool.find(&name).and_then(|id| self.world.explain(host, id.0));
+    /// The report of a host whose agent runs.
+    fn own_report(&self, host: NodeIndex, context: &Context<'_>) -> Report {
+        let it = &self.hosts[host as usize];
+        let reporter =
+            it.agent().expect("only an agent that runs has tasks").reporter(context.local(host));
+        let mut facts = self.doctor.planted.get(&host).cloned().unwrap_or_default();
+        let gossip = context.nodes[host as usize].as_ref().zip(context.evidence.get(host as usize));
+        for name in reporter.failed_members() {
+            let why = gossip.and_then(|(node, evidence)| {
+                evidence.explain(node, context.pool, &name, &|_| String::new())
+            });
             facts.causes.extend(why.map(|why| (name, why.cause)));
         }
         if it.is_server {
-            let election = it.overrides.election.unwrap_or(cluster.plan.election);
-            facts.settings.insert("election".to_owned(), uwasa_sim_base::nanos_text(election));
+            let election = it.overrides.election.unwrap_or(self.plan.election);
+            facts.settings.insert("election".to_owned(), nanos_text(election));
         }
-        Some(agent.reporter(now).report(facts))
+        reporter.report(facts)
     }
 
     /// Simulated agents read role and node id from the host, and not from the tags.
-    fn members(&self, asked: NodeIndex) -> BTreeMap<String, Member> {
-        let (hosts, pool) = (&self.cluster().hosts, &self.world.pool);
-        let views = self.world.node(asked).into_iter().flat_map(|node| node.members(pool));
+    fn members(&self, asked: NodeIndex, context: &Context<'_>) -> BTreeMap<String, Member> {
+        let views = context.nodes[asked as usize].iter().flat_map(|it| it.members(context.pool));
         let members = views.filter_map(|view| {
             let (host, tags) =
-                (hosts.get(view.id.0 as usize)?, wire::tags::decode(&view.profile.meta));
+                (self.hosts.get(view.id.0 as usize)?, wire::tags::decode(&view.profile.meta));
             let member = Member {
                 is_server: host.is_server,
                 node_id: node_id(host.node(view.id.0)),
@@ -123,5 +169,29 @@ impl Patient<'_, '_> {
             Some((host.context.node.clone(), member))
         });
         members.collect_tree()
+    }
+}
+
+/// "nothing wrong", or for example "no_leader; member_failed (host1, host2)".
+fn describe(assessment: &Assessment) -> String {
+    let describe = |finding: &Finding| match &finding.nodes[..] {
+        [] => finding.code.as_str().to_owned(),
+        nodes => format!("{} ({})", finding.code.as_str(), listed(nodes, NAMES_MAX)),
+    };
+    let findings: Vec<_> = assessment.findings.iter().map(describe).collect();
+    let found = if findings.is_empty() { "nothing wrong".to_owned() } else { findings.join("; ") };
+    match &assessment.unexamined[..] {
+        [] => found,
+        names => format!("{found}. It has no report of {}", listed(names, NAMES_MAX)),
+    }
+}
+
+fn as_fact(survey: &Survey, assessment: &Assessment, context: &Context<'_>) -> DoctorFact {
+    let host = |name: &String| Some(context.pool.find(name)?.0);
+    let blamed = |it: &Finding| (it.code.as_str(), it.nodes.iter().filter_map(host).collect());
+    let silent = assessment.unexamined.iter().filter(|it| survey.members[*it].release.is_some());
+    DoctorFact::Answers {
+        findings: assessment.findings.iter().map(blamed).collect(),
+        silent: silent.filter_map(host).collect(),
     }
 }

@@ -9,6 +9,7 @@ use uwasa_consul_core::agent::{
     RequestId, Response,
 };
 use uwasa_consul_core::api::RequestContext;
+use uwasa_consul_core::doctor::Examination;
 use uwasa_consul_core::entry::Coordinate;
 use uwasa_consul_core::local::{Item, Job, OUTPUT_MAX, Record};
 use uwasa_consul_core::rpc::{Message, RpcRequest};
@@ -93,6 +94,7 @@ pub(super) enum Task {
     Certificate(certificates::Step),
     /// Gossip has delivered an event of a claim.
     Claim(bytes::Bytes),
+    Doctor(super::doctor::Work),
 }
 
 impl Task {
@@ -144,6 +146,8 @@ pub(super) struct Process {
     pub(super) refused: BTreeMap<LinkId, SocketAddr>,
     /// The last claim of this server.
     pub(super) claim: Option<Claim>,
+    /// The run of `consul doctor` that is under way, and when it began.
+    pub(super) examination: Option<(Box<Examination>, Nanos)>,
     /// What was last reported of this client: whether it waits, and its own cluster.
     pub(super) choice: (bool, Option<u64>),
 }
@@ -176,6 +180,7 @@ impl Process {
             tls: plan.guards.certificate_lifetime.map(|_| Box::default()),
             refused: BTreeMap::new(),
             claim: None,
+            examination: None,
             choice: (false, None),
         })
     }
@@ -400,6 +405,7 @@ impl Cluster {
             Task::ReadWan(inbound) => self.read_wan(host, inbound, now),
             Task::Submit(caller, request) => self.take_request(host, caller, request, context),
             Task::Claim(payload) => self.take_claim(host, &payload, now),
+            Task::Doctor(work) => self.run_doctor(host, work, context),
             Task::Diverge => process.agent.diverge(),
             Task::SetTokens(tokens) => process.agent.set_tokens(tokens, now),
             Task::Certificate(step) => self.run_certificate(host, step, context),

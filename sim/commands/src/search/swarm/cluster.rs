@@ -114,6 +114,7 @@ pub(super) fn generate_with(seed: u64, is_alone: bool, bounds: &Bounds) -> Gener
         end = super::guards::draw(&draws, size, end, &mut shape.top, &mut services, &mut draft);
         end = super::epilogue::draw(&draws, size, end, &mut services, &mut draft);
         super::aliases::draw(&draws, end, &mut services, &mut draft);
+        super::doctor::draw(&draws, size, end, &mut draft);
     }
     let mut document = Document(table([
         ("title", Value::String(format!("Swarm with servers, seed {seed}"))),

@@ -13,6 +13,7 @@ mod clients;
 mod cluster;
 mod damage;
 mod discovery;
+mod doctor;
 pub mod document;
 mod draft;
 mod draw;

@@ -25,7 +25,7 @@ pub(crate) struct Host {
     /// Whether its agent is configured as a server.
     pub(crate) is_server: bool,
     /// It was a server, and was then configured as a client.
-    pub(super) was_client: bool,
+    pub(crate) was_client: bool,
     /// The Raft cluster of its data directory.
     pub(crate) cluster: Option<u64>,
     /// Whether its server runs as a member of that cluster.

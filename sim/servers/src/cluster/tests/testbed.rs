@@ -135,7 +135,8 @@ impl Testbed {
         let Self { scenario, cluster, fabric, pool, digest, nodes, .. } = self;
         let (clocks, hosts, notes) = (&[], &[], &mut Vec::new());
         cluster.facts.now = fabric.now;
-        let mut context = Context { scenario, fabric, clocks, hosts, nodes, pool, digest, notes };
+        let mut context =
+            Context { scenario, fabric, clocks, hosts, nodes, pool, evidence: &[], digest, notes };
         action(cluster, &mut context);
         cluster.settle(&mut context);
         assert!(notes.is_empty(), "{notes:?}");

@@ -1,0 +1,78 @@
+//! The operation `doctor` of scenarios, and the invariant that judges its answers.
+
+use uwasa_sim_engine::run::run;
+use uwasa_sim_scenario::Spec;
+
+use crate::harness::{options, trial};
+
+/// The answers of a run that must violate no invariant, each from the word "called" on.
+fn answers(keys: &str) -> Vec<String> {
+    let text = format!("title = 't'\nnodes = 5\nconfig.coordinates = false\n{keys}");
+    let spec = Spec::of(&text);
+    assert_eq!(trial(&spec, 1).failures, []);
+    let datacenters = run(&spec, 1, &options()).datacenters;
+    let notes = datacenters.iter().flat_map(|it| &it.notes);
+    notes.filter_map(|it| Some(it.split_once(", called ")?.1.to_owned())).collect()
+}
+
+#[test]
+fn each_call_tells_the_state_of_its_moment() {
+    let keys = "servers = 3\nduration = '95s'
+        fault = [{ at = '6s', crash = 'host1' }, { at = '50s', crash = 'host2' }]
+        work = [{ at = '5s', doctor = 'host5' }, { at = '45s', doctor = 'host3' }, { at = '85s', doctor = 'host5' }]";
+    let expected = [
+        "at 5s, found nothing wrong.",
+        "at 45s, found member_failed (host1).",
+        "at 85s, found no_leader; member_failed (host1, host2).",
+    ];
+    assert_eq!(answers(keys), expected);
+}
+
+#[test]
+fn new_tags_keep_the_release_and_a_build_tag_of_the_user_replaces_it() {
+    let keys = "servers = 3\nduration = '15s'
+        node = [{ name = 'host4', tags = { build = '42' } }]
+        fault = [{ at = '1s', wall_clock = 'host5', offset = '1h' }]
+        work = [{ at = '2s', set_tags = { role = 'db' }, nodes = 'host5' }, { at = '6s', doctor = 'host1' }]";
+    assert_eq!(answers(keys), ["at 6s, found clock_skew (host5). It has no report of host4."]);
+}
+
+#[test]
+fn a_server_may_be_blamed_for_its_failures_as_a_client() {
+    let keys = "servers = { count = 3, spare = 1 }\nduration = '105s'
+        work = [{ at = '100s', doctor = 'host1' }]
+        fault = [
+          { at = '5s', for = '12s', crash = 'host4' },
+          { at = '25s', for = '12s', crash = 'host4' },
+          { at = '45s', add_server = 'host4' },
+        ]";
+    assert_eq!(answers(keys), ["at 100s, found member_failed (host4)."]);
+}
+
+#[test]
+fn a_survivor_may_believe_in_its_leader_for_a_long_election_timeout() {
+    let keys = "servers = { count = 3, election = '30s' }\nduration = '140s'
+        fault = [{ at = '100s', crash = 'host1..host2' }]
+        work = [{ at = '131s', doctor = 'host5' }]";
+    assert_eq!(answers(keys).len(), 1);
+}
+
+#[test]
+fn a_cut_wan_is_a_cause_of_blocked_server_ports() {
+    let keys = "servers = 3\nduration = '60s'
+        work = [{ at = '50s', doctor = 'leader' }]
+        wan.fault = [{ at = '5s', cut = { from = 'eu', to = 'us', transport = 'tcp' } }]
+        datacenter = [{ name = 'eu' }, { name = 'us' }]";
+    assert!(answers(keys)[0].contains("server_port_blocked"));
+}
+
+#[test]
+fn checks_of_a_service_that_the_catalog_has_lost_are_refused_until_the_full_sync() {
+    let keys = "servers = 1\nduration = '100s'\nservice = [{ name = 'api', on = 'host1', check = { interval = '1s' } }]
+        fault = [{ at = '7s', drift_catalog = 'api' }, { at = '8s', for = '2s', fail_service = 'api' }]
+        work = [{ at = '40s', doctor = 'host1' }, { at = '98s', doctor = 'host1' }]";
+    assert_eq!(
+        answers(keys),
+        ["at 40s, found sync_refused (host1).", "at 98s, found nothing wrong."]
+    );
+}
