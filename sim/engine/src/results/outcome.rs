@@ -11,6 +11,7 @@ mod spread;
 mod words;
 mod writes;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -462,8 +463,12 @@ fn coordinate_figures(results: &[SeedResult]) -> Option<CoordinateFigures> {
 fn notes(results: &[SeedResult]) -> Vec<Note> {
     let mut notes: Vec<(String, Note)> = Vec::new();
     for result in results {
+        let mut seen = BTreeSet::new();
         for text in &result.notes {
             let gist = without_figures(text);
+            if !seen.insert(gist.clone()) {
+                continue;
+            }
             match notes.iter_mut().find(|(known, _)| *known == gist) {
                 Some((_, note)) => note.seeds += 1,
                 None => {
@@ -561,5 +566,11 @@ mod tests {
         assert_eq!(outcome.notes.len(), 1);
         assert_eq!((outcome.notes[0].first_seed, outcome.notes[0].seeds), (1, 2));
         assert_eq!(outcome.bytes_per_node_second.median, Some(200.0));
+    }
+
+    #[test]
+    fn a_note_that_recurs_in_a_seed_counts_that_seed_once() {
+        let notes = ["at 1 s it failed", "at 2 s it failed"].map(String::from).into();
+        assert_eq!(judged(&[SeedResult { notes, ..seed(1, &[0], false) }]).notes[0].seeds, 1);
     }
 }
