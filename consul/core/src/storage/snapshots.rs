@@ -143,11 +143,16 @@ pub(super) fn write(files: &dyn Files, snapshot: &Snapshot) -> Result<Saved, Sto
     }
     let bytes = written.map_err(failed(files, "write", &name))?;
     sync(files, DIR)?;
-    for older in numbers(files, PREFIX)?.into_iter().rev().skip(1) {
+    remove_before(files, numbers(files, PREFIX)?.pop().unwrap_or(snapshot.index));
+    Ok(Saved::new(snapshot, bytes))
+}
+
+/// Removes the snapshots before the one at this index, whose name must be synced.
+pub(super) fn remove_before(files: &dyn Files, index: u64) {
+    for older in numbers(files, PREFIX).into_iter().flatten().rev().filter(|it| *it < index) {
         // It only takes space, and the next snapshot tries again.
         let _ = files.remove(&numbered(PREFIX, older));
     }
-    Ok(Saved::new(snapshot, bytes))
 }
 
 /// Removes what a crash has left of snapshots that were being written.

@@ -208,6 +208,10 @@ impl Wal {
             Err(error) if error.is_full() => None,
             open => Some(open.map_err(|error| error.describe(files))?),
         };
+        if open.is_some() {
+            // A crash may have left an older snapshot. The history would prune its segments but not the snapshot, and begin with a gap.
+            snapshots::remove_before(files, snapshot.last.index);
+        }
         // Otherwise every restart would postpone the snapshot, until the WAL no longer fits into memory.
         let replayed =
             closed.iter().filter(|it| it.segment > snapshot.last.index).map(|it| it.offset).sum();

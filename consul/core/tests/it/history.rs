@@ -199,6 +199,19 @@ fn a_hot_key_keeps_the_folder_within_its_size_and_uses_most_of_it() {
 }
 
 #[test]
+fn a_snapshot_that_a_crash_has_left_behind_is_pruned_with_its_segments() {
+    let mut single = Single::new(AMPLE);
+    single.write_hot_key(45);
+    let oldest = single.retained().into_iter().filter(|it| it.contains("image-")).min().unwrap();
+    single.files.rename(&oldest, &oldest.replace("/history", "")).unwrap();
+    let mut single = Single::open(single.files, Some(Retention { time: HOUR, bytes: 1 }), EPOCH);
+    single.settle(Vec::new());
+    single.idle(Duration::from_secs(600));
+    assert_eq!(single.retained(), [""; 0]);
+    assert!(!has_gap(&items(&single.files, "hot").unwrap()));
+}
+
+#[test]
 fn a_busy_server_reaches_back_its_retention_and_an_idle_one_prunes_on_time() {
     let mut single =
         Single::new(Some(Retention { time: Duration::from_secs(200), bytes: u64::MAX }));
