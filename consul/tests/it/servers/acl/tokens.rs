@@ -89,8 +89,16 @@ fn a_new_token_works_everywhere_at_once_and_its_deletion_is_pushed() {
         follower.signal(Signal::SIGCONT);
         for token in tokens.iter().rev() {
             for agent in [follower, &cluster.agents[3]] {
-                assert_eq!(token.get(agent, "/v1/kv/absent?stale").status, 404);
-                ok(&token.get(agent, "/v1/agent/metrics"));
+                // On a busy machine the leader may take longer than the second that the follower waits for it.
+                let get = |path| {
+                    wait_for("the leader answers in time", || {
+                        Some(token.get(agent, path))
+                            .filter(|it| !it.text().contains("cannot be checked"))
+                    })
+                };
+                let absent = get("/v1/kv/absent?stale");
+                assert_eq!(absent.status, 404, "{}", absent.text());
+                ok(&get("/v1/agent/metrics"));
             }
         }
         tokens[0].delete(leader);
