@@ -5,7 +5,8 @@
 //! number. These acks are therefore exempt:
 //!
 //! - Acks that go astray because a host advertises an address that is not its own, or because two hosts have had the same address.
-//! - Acks for a previous process of the prober or of a relay.
+//! - Acks for a previous process of the prober or of a relay. A relayed ack is exempt for 5 s after a restart, and for 5 s after a host
+//!   has read a datagram of a process that has been replaced, as a paused host does when it goes on.
 //! - Acks whose prober or sender has sent or got a damaged or replayed datagram during the probe, or in the 5 s before it. For a relayed
 //!   ack, such a datagram of any host counts.
 
@@ -116,6 +117,11 @@ impl GossipChecker for Checker {
             }
             Fact::Ended(_) => self.hosts[node].ended = moment.at,
             Fact::Input(arrived) => {
+                if let Arrived::Datagram { from, sent_at, replayed: false, .. } = arrived
+                    && sent_at < stage.phase.process(from).started_at
+                {
+                    self.strays_until = moment.at + STRAY;
+                }
                 self.sender = match arrived {
                     Arrived::Datagram { from, .. } => Some(from),
                     Arrived::Timeout | Arrived::Stream { .. } | Arrived::Command { .. } => None,
