@@ -8,6 +8,7 @@
 //! | `incarnation`, `profile`, `causes` | a record of the member and incarnation that a forged message names |
 //! | `convergence` | wrong tags or a wrong address in such a record, or in a replayed one of a member that has restarted |
 //! | `delivery` | an unknown event with the Lamport time of a forged one |
+//! | `dissemination` | the withholding of an event by a process that has started, or joined, after the time that a forged age gives for it |
 //! | `query` | responses that the filters or flags exclude, if that query or a response to it was forged |
 //! | `tombstone` | the early erasure of a member that a forged message prunes |
 //! | `bounds` | what the receiver drops of a damaged datagram; undecodable messages in a run with a forged query |
@@ -20,7 +21,7 @@ use uwasa_core::internal::wire_bytes;
 use uwasa_core::msg::serf::SerfMessageType;
 use uwasa_core::msg::swim::MessageType;
 use uwasa_core::stats::Stats;
-use uwasa_core::time::SECOND;
+use uwasa_core::time::{MILLISECOND, SECOND};
 use uwasa_core::wire::packet::{Packer, PacketRules, Unpacked};
 use uwasa_core::wire::seal::Sealer;
 use uwasa_core::wire::{serf, swim};
@@ -59,6 +60,8 @@ pub(super) struct Tampering {
     originals: Map<u64, Box<[u8]>>,
     forged: Set<Topic>,
     replayed: Set<Topic>,
+    /// For each Lamport time: the earliest time of sending that the age in a forged user event claims. It may be before the run.
+    forged_times: Map<u64, i128>,
     /// When a damaged or replayed datagram from or to each host last arrived.
     touched_at: Map<NodeIndex, Nanos>,
     /// The seconds in which hosts got such input.
@@ -92,7 +95,13 @@ impl Tampering {
         self.count(Tamper::Damaged, moment);
         let original = self.originals.get(&serial).filter(|_| !arrived.is_empty());
         let sent = original.map(|it| messages(it, moment.node, world)).unwrap_or_default();
-        for topic in arrived.iter().filter(|it| !sent.contains(it)).filter_map(|it| topic(it)) {
+        let forged = arrived.iter().filter(|it| !sent.contains(it));
+        for (ltime, age) in forged.clone().filter_map(|it| event_age(it)) {
+            let claimed = i128::from(moment.at) - i128::from(age) * i128::from(MILLISECOND);
+            let earliest = self.forged_times.entry(ltime).or_insert(claimed);
+            *earliest = claimed.min(*earliest);
+        }
+        for topic in forged.filter_map(|it| topic(it)) {
             let kind = match topic {
                 Topic::Record(..) => Tamper::ForgedRecord,
                 Topic::Prune(_) => Tamper::ForgedPrune,
@@ -110,6 +119,11 @@ impl Tampering {
 
     pub(super) fn is_forged(&self, topic: &Topic) -> bool {
         self.forged.contains(topic)
+    }
+
+    /// Whether a forged age has claimed that the event of this Lamport time was sent before `time`.
+    pub(super) fn is_dated_before(&self, ltime: u64, time: Nanos) -> bool {
+        self.forged_times.get(&ltime).is_some_and(|claimed| *claimed < i128::from(time))
     }
 
     pub(super) fn is_replayed(&self, topic: &Topic) -> bool {
@@ -170,6 +184,14 @@ fn topic(message: &[u8]) -> Option<Topic> {
         _ => return None,
     };
     claim.ok().map(|(name, incarnation)| Topic::Record(name.into(), incarnation))
+}
+
+/// The Lamport time of a user event, and its age in milliseconds.
+fn event_age(message: &[u8]) -> Option<(u64, u64)> {
+    let body =
+        message.strip_prefix(&[MessageType::User as u8, SerfMessageType::UserEvent as u8])?;
+    let event = serf::decode_user_event(body).ok()?;
+    Some((event.ltime, event.age?))
 }
 
 fn serf_topic(message: &[u8]) -> Option<Topic> {

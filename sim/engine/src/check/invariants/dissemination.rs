@@ -12,6 +12,7 @@
 //! - nodes that were not in the sender's cluster, or were still in their first join;
 //! - nodes that join without replay a peer with which they were not in one cluster when the event was sent;
 //! - nodes that join anybody under Serf's rules, or without replay a peer that cannot tell the age of the event;
+//! - nodes that take an event for one from before their start or their join, because a flipped bit has raised its age;
 //! - an event that more later events have followed than the buffer holds;
 //! - events that ask to be coalesced, and those that a push/pull brings after a newer such event of their name.
 
@@ -253,6 +254,24 @@ impl Checker {
         }
     }
 
+    /// A node dates an event once, when it buffers it. If that date is too early, later copies are duplicates of a withheld event.
+    fn allow_forged_ages(&mut self, stage: Stage<'_>) {
+        let tampering = &stage.phase.tampering;
+        for (&(ltime, ..), sent) in &mut self.open {
+            if !tampering.is_dated_before(ltime, sent.at) {
+                continue;
+            }
+            for host in stage.phase.members() {
+                let has_joined_since = self.floors.get(&host).is_some_and(|floor| ltime < *floor);
+                if has_joined_since
+                    || tampering.is_dated_before(ltime, stage.phase.process(host).started_at)
+                {
+                    sent.forget(host);
+                }
+            }
+        }
+    }
+
     /// When the present process of a host delivered an event.
     fn had_at(&self, id: &Id, host: NodeIndex, stage: Stage<'_>) -> Option<Nanos> {
         let at = *self.had.get(id)?.get(&host)?;
@@ -275,6 +294,7 @@ impl Checker {
     }
 
     fn judge(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
+        self.allow_forged_ages(stage);
         let buffer = u64::from(stage.scene.scenario.config.event_buffer);
         let is_buffered = |id: &Id| self.newest + 1 < id.0.saturating_add(buffer);
         self.open.retain(|id, sent| {
