@@ -130,7 +130,7 @@ fn write_file(files: &dyn Files, name: &str, snapshot: &Snapshot) -> io::Result<
     Ok(end)
 }
 
-/// Writes a snapshot, and removes all but the newest.
+/// Writes a snapshot, and removes all before the newest intact one.
 ///
 /// A slow snapshot of the own state may end after a later one from the leader, so the newest need not be this one.
 pub(super) fn write(files: &dyn Files, snapshot: &Snapshot) -> Result<Saved, StorageError> {
@@ -143,8 +143,18 @@ pub(super) fn write(files: &dyn Files, snapshot: &Snapshot) -> Result<Saved, Sto
     }
     let bytes = written.map_err(failed(files, "write", &name))?;
     sync(files, DIR)?;
-    remove_before(files, numbers(files, PREFIX)?.pop().unwrap_or(snapshot.index));
+    // A server may run from an older snapshot because a newer one is damaged. That one must not displace this one.
+    let mut newer = numbers(files, PREFIX)?.into_iter().rev().filter(|it| *it > snapshot.index);
+    remove_before(files, newer.find(|it| is_intact(files, *it)).unwrap_or(snapshot.index));
     Ok(Saved::new(snapshot, bytes))
+}
+
+fn is_intact(files: &dyn Files, index: u64) -> bool {
+    let file = files.open_read(&numbered(PREFIX, index));
+    matches!(
+        file.and_then(|it| verify(&mut BufReader::with_capacity(BUFFER_BYTES, it))),
+        Ok(Some(_))
+    )
 }
 
 /// Removes the snapshots before the one at this index, whose name must be synced.

@@ -238,6 +238,16 @@ fn a_slow_snapshot_does_not_delete_a_newer_one_from_the_leader() {
     assert_eq!(reopened(&dir).len(), 20);
 }
 
+#[test]
+fn a_damaged_snapshot_does_not_displace_an_older_one_that_is_written_later() {
+    let (dir, mut wal) = founded(3);
+    (2..=20).for_each(|index| put(&mut wal, index));
+    dir.replace(&numbered("image-", 15), b"damaged").unwrap();
+    snapshots::write(&dir, &snapshot(10)).unwrap();
+    assert_eq!(numbers(&dir, "image-").unwrap(), [10, 15]);
+    assert_eq!(reopened(&dir).len(), 19);
+}
+
 /// Entries that were never committed are replaced at older indexes, also when a segment is full just then.
 #[test]
 fn entries_that_replaced_others_count_after_a_restart() {
