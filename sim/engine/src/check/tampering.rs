@@ -17,6 +17,7 @@
 //! A wrong record lasts, because gossip does not replace a record of the current incarnation. The summary counts the seconds in which a
 //! host got such input. Clock faults need no allowance, because timers, ages and deadlines are judged on the clock of their host.
 
+use bytes::Bytes;
 use uwasa_core::internal::wire_bytes;
 use uwasa_core::msg::serf::SerfMessageType;
 use uwasa_core::msg::swim::MessageType;
@@ -29,6 +30,9 @@ use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::{Finding, Map, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment, WorldView};
+
+/// The Lamport time, the name and the payload of a user event.
+pub(super) type EventId = (u64, Box<str>, Bytes);
 
 /// What a message is about.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -51,6 +55,7 @@ pub(super) enum Tamper {
     ForgedRecord,
     ForgedPrune,
     ForgedEvent,
+    ForgedAge,
     ForgedQuery,
 }
 
@@ -60,8 +65,8 @@ pub(super) struct Tampering {
     originals: Map<u64, Box<[u8]>>,
     forged: Set<Topic>,
     replayed: Set<Topic>,
-    /// For each Lamport time: the earliest time of sending that the age in a forged user event claims. It may be before the run.
-    forged_times: Map<u64, i128>,
+    /// For each user event whose age was raised: the earliest time of sending that was claimed. It may be before the run.
+    forged_times: Map<EventId, i128>,
     /// When a damaged or replayed datagram from or to each host last arrived.
     touched_at: Map<NodeIndex, Nanos>,
     /// The seconds in which hosts got such input.
@@ -96,10 +101,13 @@ impl Tampering {
         let original = self.originals.get(&serial).filter(|_| !arrived.is_empty());
         let sent = original.map(|it| messages(it, moment.node, world)).unwrap_or_default();
         let forged = arrived.iter().filter(|it| !sent.contains(it));
-        for (ltime, age) in forged.clone().filter_map(|it| event_age(it)) {
-            let claimed = i128::from(moment.at) - i128::from(age) * i128::from(MILLISECOND);
-            let earliest = self.forged_times.entry(ltime).or_insert(claimed);
-            *earliest = claimed.min(*earliest);
+        for (id, age) in forged.clone().filter_map(|it| event_age(it)) {
+            if sent.iter().filter_map(|it| event_age(it)).any(|it| it.0 == id && it.1 < age) {
+                let claimed = i128::from(moment.at) - i128::from(age) * i128::from(MILLISECOND);
+                let earliest = self.forged_times.entry(id).or_insert(claimed);
+                *earliest = claimed.min(*earliest);
+                self.count(Tamper::ForgedAge, moment);
+            }
         }
         for topic in forged.filter_map(|it| topic(it)) {
             let kind = match topic {
@@ -121,9 +129,9 @@ impl Tampering {
         self.forged.contains(topic)
     }
 
-    /// Whether a forged age has claimed that the event of this Lamport time was sent before `time`.
-    pub(super) fn is_dated_before(&self, ltime: u64, time: Nanos) -> bool {
-        self.forged_times.get(&ltime).is_some_and(|claimed| *claimed < i128::from(time))
+    /// Whether a forged age has claimed that this event was sent before `time`.
+    pub(super) fn is_dated_before(&self, event: &EventId, time: Nanos) -> bool {
+        self.forged_times.get(event).is_some_and(|claimed| *claimed < i128::from(time))
     }
 
     pub(super) fn is_replayed(&self, topic: &Topic) -> bool {
@@ -186,12 +194,13 @@ fn topic(message: &[u8]) -> Option<Topic> {
     claim.ok().map(|(name, incarnation)| Topic::Record(name.into(), incarnation))
 }
 
-/// The Lamport time of a user event, and its age in milliseconds.
-fn event_age(message: &[u8]) -> Option<(u64, u64)> {
+/// A user event, and its age in milliseconds.
+fn event_age(message: &[u8]) -> Option<(EventId, u64)> {
     let body =
         message.strip_prefix(&[MessageType::User as u8, SerfMessageType::UserEvent as u8])?;
     let event = serf::decode_user_event(body).ok()?;
-    Some((event.ltime, event.age?))
+    let payload = Bytes::copy_from_slice(event.payload.unwrap_or_default());
+    Some(((event.ltime, event.name.into(), payload), event.age?))
 }
 
 fn serf_topic(message: &[u8]) -> Option<Topic> {

@@ -12,7 +12,7 @@
 //! - nodes that were not in the sender's cluster, or were still in their first join;
 //! - nodes that join without replay a peer with which they were not in one cluster when the event was sent;
 //! - nodes that join anybody under Serf's rules, or without replay a peer that cannot tell the age of the event;
-//! - nodes that take an event for one from before their start or their join, because a flipped bit has raised its age;
+//! - an event whose age a flipped bit has raised, for all nodes that then seem to have started or joined after it, since ages are passed on;
 //! - an event that more later events have followed than the buffer holds;
 //! - events that ask to be coalesced, and those that a push/pull brings after a newer such event of their name.
 
@@ -34,6 +34,7 @@ use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::sides::Exemption;
+use crate::check::tampering::{EventId as Id, Tamper};
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage, views};
 use crate::fact::{Arrived, Fact, Moment};
 use clusters::Clusters;
@@ -46,9 +47,6 @@ const COMPARISON_MAX: Nanos = 10 * SECOND;
 
 /// So many of the oldest events are followed through a partial cut.
 const FOLLOWED_MAX: usize = 16;
-
-/// The Lamport time, the name and the payload of an event.
-type Id = (u64, Box<str>, Bytes);
 
 /// An event that must reach all nodes.
 #[derive(Debug)]
@@ -257,14 +255,14 @@ impl Checker {
     /// A node dates an event once, when it buffers it. If that date is too early, later copies are duplicates of a withheld event.
     fn allow_forged_ages(&mut self, stage: Stage<'_>) {
         let tampering = &stage.phase.tampering;
-        for (&(ltime, ..), sent) in &mut self.open {
-            if !tampering.is_dated_before(ltime, sent.at) {
+        for (id, sent) in &mut self.open {
+            if !tampering.is_dated_before(id, sent.at) {
                 continue;
             }
             for host in stage.phase.members() {
-                let has_joined_since = self.floors.get(&host).is_some_and(|floor| ltime < *floor);
+                let has_joined_since = self.floors.get(&host).is_some_and(|floor| id.0 < *floor);
                 if has_joined_since
-                    || tampering.is_dated_before(ltime, stage.phase.process(host).started_at)
+                    || tampering.is_dated_before(id, stage.phase.process(host).started_at)
                 {
                     sent.forget(host);
                 }
@@ -505,6 +503,7 @@ impl GossipChecker for Checker {
         // `stalled` has counted the partial cuts that it could not follow.
         let others = unrest.excused.iter().filter(|it| it.0 != Exemption::PartialCut.words());
         others.for_each(|(reason, time)| finding.excuse(reason, *time));
+        Tamper::ForgedAge.excuse(stage, finding);
         self.judge(at, stage, finding);
     }
 }
