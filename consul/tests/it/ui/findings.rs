@@ -21,6 +21,15 @@ fn the_overview_examines_seldom_and_is_green_only_with_a_recent_answer() {
             ? new Promise(done => asked.push((text, status) => done(new Response(text, {status}))))
             : direct(url, options))(fetch))",
     );
+    // On a busy machine a probe of the connection may time out, and an answer from that time is rightly not green.
+    page.eval(&format!(
+        "window.probes = 0;
+        void (fetch = (direct => (url, options) => url.pathname == '/v1/status/leader'
+            ? (probes++, Promise.resolve(new Response({})))
+            : direct(url, options))(fetch))",
+        json!(agent.get("/v1/status/leader").text())
+    ));
+    page.until("probes > 1");
     let answer = |number: usize, text: &str, status: u16| {
         page.until(&format!("asked.length == {number}"));
         page.eval(&format!("asked.at(-1)({}, {status})", json!(text)));
