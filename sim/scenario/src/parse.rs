@@ -13,7 +13,7 @@ use super::field::{Field, Table};
 use super::invariants::{Feature, INVARIANTS};
 use super::problem::{Problems, ScenarioErrors};
 use super::{expect, hash, lives, network, nodes, script, servers, settings, start, tags, work};
-use crate::{Nanos, NodeSpec, Scenario, Source, Spec, Start, Work, WorkKind};
+use crate::{Nanos, NodeSpec, Scenario, Servers, Source, Spec, Start, Work, WorkKind};
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
@@ -131,9 +131,7 @@ fn build(
     settings.check_names(&specs, problems);
     let around = work::Around { duration, names: &names, specs: &specs, config: &settings.config };
     let mut workload = work::read(&mut table, &around, arrivals.leaves, problems);
-    if servers.as_ref().is_some_and(|it| Feature::Doctor.is_in(it)) {
-        announce_releases(&mut specs, &mut workload);
-    }
+    announce_releases(servers.as_ref(), &mut specs, &mut workload);
     settings.coalesce_events(&workload, servers.is_some(), problems);
     let script = script.finish(servers.is_some(), problems);
     if let Start::Warm = start {
@@ -177,8 +175,15 @@ fn build(
     Some(Scenario { config_hash: hash::config_hash(&scenario), ..scenario })
 }
 
-/// Gives all hosts the tag that `consul doctor` looks for, at their start and whenever they get new tags.
-fn announce_releases(specs: &mut [NodeSpec], workload: &mut [Placed<Work>]) {
+/// If the scenario runs `consul doctor`, gives all hosts the tag that it looks for, at their start and whenever they get new tags.
+fn announce_releases(
+    servers: Option<&Servers>,
+    specs: &mut [NodeSpec],
+    workload: &mut [Placed<Work>],
+) {
+    if !servers.is_some_and(|it| Feature::Doctor.is_in(it)) {
+        return;
+    }
     specs.iter_mut().for_each(|spec| tags::announce_release(&mut spec.tags));
     for work in workload {
         if let WorkKind::SetTags { tags, .. } = &mut work.value.kind {

@@ -17,6 +17,7 @@ use uwasa_sim_scenario::{Nanos, NodeIndex, ScenarioErrors, Spec};
 
 use crate::ServerPlugin;
 use crate::cluster::Cluster;
+use crate::cluster::doctor::Examiner;
 use cases::{LOOK_ALIKES, TROUBLES};
 
 const SECOND: Nanos = 1_000_000_000;
@@ -152,9 +153,9 @@ fn examine(
     planted: BTreeMap<NodeIndex, HostFacts>,
 ) -> Option<Assessment> {
     cluster(world).doctor.planted = planted;
-    cluster(world).examine(asked);
+    Examiner(cluster(world)).examine(asked);
     world.settle_application(false);
-    while cluster(world).is_examining(asked) && world.step(Nanos::MAX) {}
+    while Examiner(cluster(world)).is_examining(asked) && world.step(Nanos::MAX) {}
     cluster(world).doctor.answer.take()
 }
 

@@ -13,7 +13,7 @@ mod choice;
 mod commands;
 mod direct;
 mod disk;
-mod doctor;
+pub(super) mod doctor;
 mod egress;
 pub(super) mod gateway;
 mod history;
@@ -284,7 +284,7 @@ impl Cluster {
             Event::Strike { fault, host } => self.begin_aimed(fault, host),
             Event::AskReady { host, action } => self.ask_ready(host, action),
             Event::Examine { host, life } => {
-                self.give_doctor(ProcessId { host, life }, doctor::Work::Poll);
+                doctor::Examiner(self).give(ProcessId { host, life }, doctor::Work::Poll);
             }
             Event::Claim(host) => self.fire_claim(host),
             Event::Provision(host) => self.provision(host),

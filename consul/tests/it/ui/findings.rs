@@ -27,7 +27,7 @@ fn the_overview_examines_seldom_and_is_green_only_with_a_recent_answer() {
         void (fetch = (direct => (url, options) => url.pathname == '/v1/status/leader'
             ? (probes++, Promise.resolve(new Response({})))
             : direct(url, options))(fetch))",
-        json!(agent.get("/v1/status/leader").text())
+        json!(agent.get("/v1/status/leader").to_string())
     ));
     page.until("probes > 1");
     let answer = |number: usize, text: &str, status: u16| {

@@ -162,7 +162,7 @@ impl Cluster {
             ActionKind::RevokeToken(owner) => self.revoke_token(host, index, owner, begins),
             ActionKind::AskReady if begins => self.ask_ready(host, index),
             ActionKind::AskReady => {}
-            ActionKind::Doctor => self.examine(host),
+            ActionKind::Doctor => super::doctor::Examiner(self).examine(host),
             ActionKind::Verify => self.verify(host),
             ActionKind::RemovePeer => self.remove_peer(host),
             ActionKind::ReplaceCa => self.replace_ca(host),

@@ -98,7 +98,7 @@ impl HostSoftware for Cluster {
     }
 
     fn on_tapped(&mut self, process: ProcessId, told: Tapped) {
-        self.pass_to_doctor(process, told);
+        super::doctor::Examiner(self).take(process, told);
     }
 
     fn contact(&self, host: NodeIndex, now: Instant) -> Contact {

@@ -41,54 +41,57 @@ pub(super) enum Work {
     Take(Tapped),
 }
 
-impl Cluster {
+/// The part of all agents that runs `consul doctor` and answers its queries.
+pub(crate) struct Examiner<'a>(pub(crate) &'a mut Cluster);
+
+impl Examiner<'_> {
     /// Asks the agent of this host to examine the datacenter.
     pub(crate) fn examine(&mut self, host: NodeIndex) {
-        self.give(host, Task::Doctor(Work::Begin));
+        self.0.give(host, Task::Doctor(Work::Begin));
     }
 
     pub(crate) fn is_examining(&self, host: NodeIndex) -> bool {
-        self.hosts[host as usize].process.as_ref().is_some_and(|it| it.examination.is_some())
+        self.0.hosts[host as usize].process.as_ref().is_some_and(|it| it.examination.is_some())
     }
 
-    pub(super) fn pass_to_doctor(&mut self, process: ProcessId, told: Tapped) {
+    pub(super) fn take(&mut self, process: ProcessId, told: Tapped) {
         let is_wanted = match &told {
             Tapped::Query(query) => &*query.name == QUERY,
             Tapped::Ack { .. } | Tapped::Response { .. } | Tapped::PathAcked { .. } => {
-                self.hosts.len() > process.host as usize && self.is_examining(process.host)
+                self.0.hosts.len() > process.host as usize && self.is_examining(process.host)
             }
         };
         if is_wanted {
-            self.give_doctor(process, Work::Take(told));
+            self.give(process, Work::Take(told));
         }
     }
 
-    pub(super) fn give_doctor(&mut self, ProcessId { host, life }: ProcessId, work: Work) {
-        if self.hosts.get(host as usize).is_some_and(|it| it.life == life) {
-            self.give(host, Task::Doctor(work));
+    pub(super) fn give(&mut self, ProcessId { host, life }: ProcessId, work: Work) {
+        if self.0.hosts.get(host as usize).is_some_and(|it| it.life == life) {
+            self.0.give(host, Task::Doctor(work));
         }
     }
 
-    pub(super) fn run_doctor(&mut self, host: NodeIndex, work: Work, context: &mut Context<'_>) {
+    pub(super) fn run(&mut self, host: NodeIndex, work: Work, context: &mut Context<'_>) {
         let (name, now) = (context.scenario.node_name(host), context.local(host));
-        let Some(process) = self.process(host) else { return };
+        let Some(process) = self.0.process(host) else { return };
         match (work, &mut process.examination) {
             (Work::Take(Tapped::Query(query)), _) => {
                 let payload = self.own_report(host, context).encode(name).into();
                 let response = Command::Respond { query: query.id, payload };
-                self.effects.push(Effect::Respond(host, Box::new(response)));
+                self.0.effects.push(Effect::Respond(host, Box::new(response)));
             }
             (Work::Begin, None) => {
                 let (members, own) = (self.members(host, context), self.own_report(host, context));
                 let (examination, first) = Examination::begin(name, members, own, now);
-                if let Some(process) = self.process(host) {
+                if let Some(process) = self.0.process(host) {
                     process.examination = Some((Box::new(examination), context.fabric.now));
                 }
-                self.facts.emit(host, ServerFact::Doctor(DoctorFact::Begins));
+                self.0.facts.emit(host, ServerFact::Doctor(DoctorFact::Begins));
                 self.take_steps(host, vec![first], context);
             }
             (Work::Begin, Some(_)) => {
-                let at = nanos_text(self.facts.now);
+                let at = nanos_text(self.0.facts.now);
                 context.notes.push(format!(
                     "at {at} \"doctor on {name}\" had no effect: {name} is still examining the datacenter."
                 ));
@@ -110,37 +113,38 @@ impl Cluster {
 
     /// Carries out steps of the examination, and plans its next poll.
     fn take_steps(&mut self, host: NodeIndex, steps: Vec<Step>, context: &Context<'_>) {
-        self.effects.extend(steps.into_iter().filter_map(|step| match step {
+        self.0.effects.extend(steps.into_iter().filter_map(|step| match step {
             Step::Query(query) => Some(Effect::Broadcast(host, Box::new(Command::Query(query)))),
             Step::TestPath(name) => Some(Effect::TestPath(host, context.pool.find(&name)?)),
         }));
-        let life = self.hosts[host as usize].life;
-        self.queue
-            .push(self.facts.now.saturating_add(POLL_INTERVAL), Event::Examine { host, life });
+        let life = self.0.hosts[host as usize].life;
+        self.0
+            .queue
+            .push(self.0.facts.now.saturating_add(POLL_INTERVAL), Event::Examine { host, life });
     }
 
     fn end_examination(&mut self, host: NodeIndex, context: &mut Context<'_>) {
-        let Some((examination, began)) = self.process(host).and_then(|it| it.examination.take())
+        let Some((examination, began)) = self.0.process(host).and_then(|it| it.examination.take())
         else {
             return;
         };
         let (members, own) = (self.members(host, context), self.own_report(host, context));
         let survey = examination.finish(members, own, context.local(host));
         let assessment = judge(&survey);
-        let (at, name) = (nanos_text(self.facts.now), &survey.asked);
+        let (at, name) = (nanos_text(self.0.facts.now), &survey.asked);
         // Notes that differ only in their numbers are merged. A time such as `10s` is a word, and keeps the answers of two calls apart.
         let (began, answer) = (format_duration(began), describe(&assessment));
         context.notes.push(format!("at {at} doctor on {name}, called at {began}, found {answer}."));
-        self.facts.emit(host, ServerFact::Doctor(as_fact(&survey, &assessment, context)));
-        self.doctor.answer = Some(assessment);
+        self.0.facts.emit(host, ServerFact::Doctor(as_fact(&survey, &assessment, context)));
+        self.0.doctor.answer = Some(assessment);
     }
 
     /// The report of a host whose agent runs.
     fn own_report(&self, host: NodeIndex, context: &Context<'_>) -> Report {
-        let it = &self.hosts[host as usize];
+        let it = &self.0.hosts[host as usize];
         let reporter =
             it.agent().expect("only an agent that runs has tasks").reporter(context.local(host));
-        let mut facts = self.doctor.planted.get(&host).cloned().unwrap_or_default();
+        let mut facts = self.0.doctor.planted.get(&host).cloned().unwrap_or_default();
         let gossip = context.nodes[host as usize].as_ref().zip(context.evidence.get(host as usize));
         for name in reporter.failed_members() {
             let why = gossip.and_then(|(node, evidence)| {
@@ -149,7 +153,7 @@ impl Cluster {
             facts.causes.extend(why.map(|why| (name, why.cause)));
         }
         if it.is_server {
-            let election = it.overrides.election.unwrap_or(self.plan.election);
+            let election = it.overrides.election.unwrap_or(self.0.plan.election);
             facts.settings.insert("election".to_owned(), nanos_text(election));
         }
         reporter.report(facts)
@@ -160,7 +164,7 @@ impl Cluster {
         let views = context.nodes[asked as usize].iter().flat_map(|it| it.members(context.pool));
         let members = views.filter_map(|view| {
             let (host, tags) =
-                (self.hosts.get(view.id.0 as usize)?, wire::tags::decode(&view.profile.meta));
+                (self.0.hosts.get(view.id.0 as usize)?, wire::tags::decode(&view.profile.meta));
             let member = Member {
                 is_server: host.is_server,
                 node_id: node_id(host.node(view.id.0)),

@@ -405,7 +405,7 @@ impl Cluster {
             Task::ReadWan(inbound) => self.read_wan(host, inbound, now),
             Task::Submit(caller, request) => self.take_request(host, caller, request, context),
             Task::Claim(payload) => self.take_claim(host, &payload, now),
-            Task::Doctor(work) => self.run_doctor(host, work, context),
+            Task::Doctor(work) => super::doctor::Examiner(self).run(host, work, context),
             Task::Diverge => process.agent.diverge(),
             Task::SetTokens(tokens) => process.agent.set_tokens(tokens, now),
             Task::Certificate(step) => self.run_certificate(host, step, context),
