@@ -57,7 +57,7 @@ pub struct UserEventMessage<'a> {
     pub payload: Option<&'a [u8]>,
     /// Whether receivers may coalesce it (wire key `CC`).
     pub coalesce: bool,
-    /// The milliseconds since it was sent. Serf has no such key.
+    /// The milliseconds since it was sent (wire key `A`, which holds 32 bits). Serf has no such key.
     pub age: Option<u64>,
 }
 

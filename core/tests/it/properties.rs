@@ -417,7 +417,7 @@ proptest! {
     #[test]
     fn serf_broadcasts_round_trip(
         ltime in any::<u64>(), node in name(), payload in bytes(300), flag in any::<bool>(),
-        age in option::of(prop_oneof![0..1_u64 << 33, any::<u64>()]),
+        age in option::of(0..1_u64 << 32),
     ) {
         let leave = LeaveIntent { ltime, node: &node, prune: flag };
         serf_round_trip!(leave, 0, serf::encode_leave_intent, serf::decode_leave_intent);

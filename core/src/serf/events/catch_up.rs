@@ -114,7 +114,7 @@ impl Serf {
     pub(crate) fn with_age(&self, message: &Bytes, now: Instant, config: &Config) -> Option<Bytes> {
         let event = decode_user_event(message.get(1..)?).ok()?;
         let age = self.catch_up.moment(now).age_of(self.events.sent(&event)?);
-        let aged = UserEventMessage { age: Some(age.min(u32::MAX.into())), ..event };
+        let aged = UserEventMessage { age: Some(age), ..event };
         // Gossip without the age is better than none.
         let age = aged.age.filter(|_| fits_packet(user_event_len(&aged), config));
         let mut copy = Vec::with_capacity(user_event_len(&aged));

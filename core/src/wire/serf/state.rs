@@ -3,7 +3,6 @@
 //! It is written piece by piece from what the sender keeps, and read by iterators over the received bytes: it names every
 //! member, so neither side holds it as a structure.
 
-use super::user_event::read_age;
 use crate::msg::serf::{SerfMessageType, StateClocks};
 use crate::wire::msgpack::{DecodeError, Dialect, Reader, Writer, key};
 use crate::wire::swim::usize_from;
@@ -421,4 +420,12 @@ fn read_event<'a>(reader: &mut Reader<'a>) -> Result<SlotEvent<'a>, DecodeError>
         }
     }
     Ok((name, payload, age))
+}
+
+/// A malformed age counts as unknown, because Serf's agents ignore the key and accept the event.
+fn read_age(reader: &mut Reader<'_>) -> Result<Option<u64>, DecodeError> {
+    let mut ahead = reader.clone();
+    let is_nil = ahead.skip_nils(1) == 1;
+    reader.skip()?;
+    Ok(if is_nil { None } else { ahead.unsigned().ok() })
 }

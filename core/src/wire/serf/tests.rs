@@ -30,12 +30,31 @@ fn a_malformed_age_or_list_of_known_members_counts_as_unknown() {
     for (value, age) in
         [(&b"\x07"[..], Some(7)), (b"\xc0", None), (b"\xff", None), (b"\x91\x01", None)]
     {
+        let gossip = [b"\x82\xa1A", value, b"\xa4Name\xa1e"].concat();
+        assert_eq!(decode_user_event(&gossip).map(|it| (it.name, it.age)), Ok(("e", None)));
         let event = [b"\x82\xa3Age", value, b"\xa4Name\xa1e"].concat();
-        assert_eq!(decode_user_event(&event).map(|it| (it.name, it.age)), Ok(("e", age)));
         let body = [b"\x82\xa5Known", value, b"\xa6Events\x91\x81\xa6Events\x91", &event].concat();
         let state = decode_state(&body).expect("its framing is sound");
         assert!(state.events().eq([Ok((0, "e", None, age))]));
         assert_eq!(state.known().count(), 0);
+    }
+}
+
+#[test]
+fn no_damaged_byte_gives_a_gossiped_event_a_wrong_age() {
+    let (ltime, name, payload) = (5, "deploy", Some(&b"v2"[..]));
+    let event = UserEventMessage { ltime, name, payload, coalesce: false, age: Some(1_500) };
+    let mut message = Vec::new();
+    encode_user_event(&event, &mut message);
+    let body = &message[1..];
+    assert!(body.starts_with(b"\x85\xa1A\xa6\x00\x00\x05\xdc\x81\xe1"), "{body:x?}");
+    assert_eq!(decode_user_event(body), Ok(event));
+    for (index, flips) in (0..body.len()).flat_map(|at| (1..=u8::MAX).map(move |it| (at, it))) {
+        let mut damaged = body.to_vec();
+        damaged[index] ^= flips;
+        if let Ok(read @ UserEventMessage { age: Some(_), .. }) = decode_user_event(&damaged) {
+            assert_eq!(UserEventMessage { coalesce: false, ..read }, event, "{damaged:x?}");
+        }
     }
 }
 

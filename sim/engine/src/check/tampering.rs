@@ -8,7 +8,6 @@
 //! | `incarnation`, `profile`, `causes` | a record of the member and incarnation that a forged message names |
 //! | `convergence` | wrong tags or a wrong address in such a record, or in a replayed one of a member that has restarted |
 //! | `delivery` | an unknown event with the Lamport time of a forged one |
-//! | `dissemination` | the withholding of an event by a process that has started, or joined, after the time that a forged age gives for it |
 //! | `query` | responses that the filters or flags exclude, if that query or a response to it was forged |
 //! | `tombstone` | the early erasure of a member that a forged message prunes |
 //! | `bounds` | what the receiver drops of a damaged datagram; undecodable messages in a run with a forged query |
@@ -17,12 +16,11 @@
 //! A wrong record lasts, because gossip does not replace a record of the current incarnation. The summary counts the seconds in which a
 //! host got such input. Clock faults need no allowance, because timers, ages and deadlines are judged on the clock of their host.
 
-use bytes::Bytes;
 use uwasa_core::internal::wire_bytes;
 use uwasa_core::msg::serf::SerfMessageType;
 use uwasa_core::msg::swim::MessageType;
 use uwasa_core::stats::Stats;
-use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_core::time::SECOND;
 use uwasa_core::wire::packet::{Packer, PacketRules, Unpacked};
 use uwasa_core::wire::seal::Sealer;
 use uwasa_core::wire::{serf, swim};
@@ -30,9 +28,6 @@ use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use super::{Finding, Map, Set, Stage};
 use crate::fact::{Arrived, Fact, Moment, WorldView};
-
-/// The Lamport time, the name and the payload of a user event.
-pub(super) type EventId = (u64, Box<str>, Bytes);
 
 /// What a message is about.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -55,7 +50,6 @@ pub(super) enum Tamper {
     ForgedRecord,
     ForgedPrune,
     ForgedEvent,
-    ForgedAge,
     ForgedQuery,
 }
 
@@ -65,8 +59,6 @@ pub(super) struct Tampering {
     originals: Map<u64, Box<[u8]>>,
     forged: Set<Topic>,
     replayed: Set<Topic>,
-    /// For each user event whose age was raised: the earliest time of sending that was claimed. It may be before the run.
-    forged_times: Map<EventId, i128>,
     /// When a damaged or replayed datagram from or to each host last arrived.
     touched_at: Map<NodeIndex, Nanos>,
     /// The seconds in which hosts got such input.
@@ -100,16 +92,7 @@ impl Tampering {
         self.count(Tamper::Damaged, moment);
         let original = self.originals.get(&serial).filter(|_| !arrived.is_empty());
         let sent = original.map(|it| messages(it, moment.node, world)).unwrap_or_default();
-        let forged = arrived.iter().filter(|it| !sent.contains(it));
-        for (id, age) in forged.clone().filter_map(|it| event_age(it)) {
-            if sent.iter().filter_map(|it| event_age(it)).any(|it| it.0 == id && it.1 < age) {
-                let claimed = i128::from(moment.at) - i128::from(age) * i128::from(MILLISECOND);
-                let earliest = self.forged_times.entry(id).or_insert(claimed);
-                *earliest = claimed.min(*earliest);
-                self.count(Tamper::ForgedAge, moment);
-            }
-        }
-        for topic in forged.filter_map(|it| topic(it)) {
+        for topic in arrived.iter().filter(|it| !sent.contains(it)).filter_map(|it| topic(it)) {
             let kind = match topic {
                 Topic::Record(..) => Tamper::ForgedRecord,
                 Topic::Prune(_) => Tamper::ForgedPrune,
@@ -127,11 +110,6 @@ impl Tampering {
 
     pub(super) fn is_forged(&self, topic: &Topic) -> bool {
         self.forged.contains(topic)
-    }
-
-    /// Whether a forged age has claimed that this event was sent before `time`.
-    pub(super) fn is_dated_before(&self, event: &EventId, time: Nanos) -> bool {
-        self.forged_times.get(event).is_some_and(|claimed| *claimed < i128::from(time))
     }
 
     pub(super) fn is_replayed(&self, topic: &Topic) -> bool {
@@ -192,15 +170,6 @@ fn topic(message: &[u8]) -> Option<Topic> {
         _ => return None,
     };
     claim.ok().map(|(name, incarnation)| Topic::Record(name.into(), incarnation))
-}
-
-/// A user event, and its age in milliseconds.
-fn event_age(message: &[u8]) -> Option<(EventId, u64)> {
-    let body =
-        message.strip_prefix(&[MessageType::User as u8, SerfMessageType::UserEvent as u8])?;
-    let event = serf::decode_user_event(body).ok()?;
-    let payload = Bytes::copy_from_slice(event.payload.unwrap_or_default());
-    Some(((event.ltime, event.name.into(), payload), event.age?))
 }
 
 fn serf_topic(message: &[u8]) -> Option<Topic> {

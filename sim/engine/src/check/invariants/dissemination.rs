@@ -12,7 +12,6 @@
 //! - nodes that were not in the sender's cluster, or were still in their first join;
 //! - nodes that join without replay a peer with which they were not in one cluster when the event was sent;
 //! - nodes that join anybody under Serf's rules, or without replay a peer that cannot tell the age of the event;
-//! - an event whose age a flipped bit has raised, for all nodes that then seem to have started or joined after it, since ages are passed on;
 //! - an event that more later events have followed than the buffer holds;
 //! - events that ask to be coalesced, and those that a push/pull brings after a newer such event of their name.
 
@@ -34,7 +33,6 @@ use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
 use crate::check::sides::Exemption;
-use crate::check::tampering::{EventId as Id, Tamper};
 use crate::check::{Finding, GossipChecker, Kind, Map, Set, Stage, views};
 use crate::fact::{Arrived, Fact, Moment};
 use clusters::Clusters;
@@ -47,6 +45,9 @@ const COMPARISON_MAX: Nanos = 10 * SECOND;
 
 /// So many of the oldest events are followed through a partial cut.
 const FOLLOWED_MAX: usize = 16;
+
+/// The Lamport time, the name and the payload of an event.
+type Id = (u64, Box<str>, Bytes);
 
 /// An event that must reach all nodes.
 #[derive(Debug)]
@@ -252,24 +253,6 @@ impl Checker {
         }
     }
 
-    /// A node dates an event once, when it buffers it. If that date is too early, later copies are duplicates of a withheld event.
-    fn allow_forged_ages(&mut self, stage: Stage<'_>) {
-        let tampering = &stage.phase.tampering;
-        for (id, sent) in &mut self.open {
-            if !tampering.is_dated_before(id, sent.at) {
-                continue;
-            }
-            for host in stage.phase.members() {
-                let has_joined_since = self.floors.get(&host).is_some_and(|floor| id.0 < *floor);
-                if has_joined_since
-                    || tampering.is_dated_before(id, stage.phase.process(host).started_at)
-                {
-                    sent.forget(host);
-                }
-            }
-        }
-    }
-
     /// When the present process of a host delivered an event.
     fn had_at(&self, id: &Id, host: NodeIndex, stage: Stage<'_>) -> Option<Nanos> {
         let at = *self.had.get(id)?.get(&host)?;
@@ -292,7 +275,6 @@ impl Checker {
     }
 
     fn judge(&mut self, at: Nanos, stage: Stage<'_>, finding: &mut Finding) {
-        self.allow_forged_ages(stage);
         let buffer = u64::from(stage.scene.scenario.config.event_buffer);
         let is_buffered = |id: &Id| self.newest + 1 < id.0.saturating_add(buffer);
         self.open.retain(|id, sent| {
@@ -503,7 +485,6 @@ impl GossipChecker for Checker {
         // `stalled` has counted the partial cuts that it could not follow.
         let others = unrest.excused.iter().filter(|it| it.0 != Exemption::PartialCut.words());
         others.for_each(|(reason, time)| finding.excuse(reason, *time));
-        Tamper::ForgedAge.excuse(stage, finding);
         self.judge(at, stage, finding);
     }
 }
