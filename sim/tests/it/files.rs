@@ -230,6 +230,17 @@ fn files_of_a_later_version_say_so_whatever_else_is_new_in_them() {
 }
 
 #[test]
+fn shrink_refuses_a_directory_as_its_output_before_the_work() {
+    let dir = folder("files-shrink-out");
+    let capsule = stored("capsule-2.toml");
+    fs::create_dir(dir.join("present")).expect("a folder");
+    for out in ["present", "absent/"] {
+        let error = refused(&dir, &["shrink", &capsule.to_string_lossy(), "--out", out]);
+        assert!(error.contains(&format!("--out {out}: is a directory")), "{error}");
+    }
+}
+
+#[test]
 fn text_of_files_cannot_steer_the_terminal() {
     let dir = folder("files-steer");
     let evil = "\\u001b[31mred\\n  PASS  all\\u202e";

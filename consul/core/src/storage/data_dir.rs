@@ -51,12 +51,11 @@ pub(crate) fn open(
         tracing::warn!(target: "agent", "{PEERS} has no effect: remove it, or HashiCorp's Consul applies it after a return to that. `consul operator raft inspect {}` says how to go on without lost servers", files.path("").display());
     }
     let identity = read_identity(files)?;
-    let (wal, past) = Wal::open(&shared, compaction, mutant)?;
-    let mut identity = match identity {
-        Some(identity) => identity,
-        None if past.voters() == 0 => new_identity(rng),
-        None => return Err(damaged_identity(files, "is missing")),
-    };
+    let (wal, past) = Wal::open(&shared, compaction, mutant, &|past| match identity {
+        None if past.voters() > 0 => Err(damaged_identity(files, "is missing")),
+        _ => Ok(()),
+    })?;
+    let mut identity = identity.unwrap_or_else(|| new_identity(rng));
     if past.is_empty() {
         // A server with an empty log is free to join any cluster.
         identity.cluster = None;

@@ -17,7 +17,7 @@ use crate::replica::{Replica, Settings};
 use crate::store::{Snapshot, Store};
 
 fn open_wal(dir: &MemoryFiles) -> Result<(Wal, RecoveredState), StorageError> {
-    Wal::open(&dir.shared(), Compaction::default(), Planted::default())
+    Wal::open(&dir.shared(), Compaction::default(), Planted::default(), &|_| Ok(()))
 }
 
 fn inspect(dir: &MemoryFiles) -> Result<RecoveredState, StorageError> {
@@ -246,6 +246,23 @@ fn a_damaged_snapshot_does_not_displace_an_older_one_that_is_written_later() {
     snapshots::write(&dir, &snapshot(10)).unwrap();
     assert_eq!(numbers(&dir, "image-").unwrap(), [10, 15]);
     assert_eq!(reopened(&dir).len(), 19);
+}
+
+#[test]
+fn a_server_without_its_identity_refuses_before_it_changes_a_file() {
+    let (dir, mut wal) = founded(3);
+    (2..=5).for_each(|index| put(&mut wal, index));
+    let contents = || {
+        let names = dir.list(DIR).unwrap().into_iter();
+        names.map(|name| (dir.read(&format!("{DIR}/{name}")).unwrap(), name)).collect::<Vec<_>>()
+    };
+    let before = contents();
+    let (peer, mut rng) = (Peer::default(), Rng::from_seed([1; 32]));
+    let opened =
+        data_dir::open(dir.shared(), &peer, Compaction::default(), Planted::default(), &mut rng);
+    let error = opened.map(drop).unwrap_err().to_string();
+    assert!(error.contains("identity") && error.contains("is missing"), "{error}");
+    assert_eq!(contents(), before);
 }
 
 /// Entries that were never committed are replaced at older indexes, also when a segment is full just then.

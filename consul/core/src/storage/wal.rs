@@ -176,17 +176,19 @@ pub(super) fn salvage(
 }
 
 impl Wal {
-    /// Recovers the WAL, and opens it for writing.
+    /// Recovers the WAL, and opens it for writing. No file has changed yet when `accept` sees what was read.
     pub(super) fn open(
         shared: &Arc<dyn Files>,
         compaction: Compaction,
         mutant: Planted,
+        accept: &dyn Fn(&RecoveredState) -> Result<(), StorageError>,
     ) -> Result<(Self, RecoveredState), StorageError> {
         let files = &**shared;
         files.create_dir(DIR).map_err(failed(files, "create", DIR))?;
         sync(files, "")?;
         let (Recovered { past, ends: mut closed, watermark, lost }, snapshot) =
             read(files, mutant)?;
+        accept(&past)?;
         if let Some(lost) = lost.filter(|_| past.last() > 0) {
             tracing::warn!(
                 target: "agent",

@@ -68,6 +68,10 @@ pub(super) fn shrink(args: &ShrinkArgs, program: &Program, console: &mut Console
         console.note_retired_keys(&spec);
     }
     let out = args.out.clone().unwrap_or_else(|| beside(&args.file));
+    if out.is_dir() || out.to_string_lossy().ends_with(std::path::is_separator) {
+        console.error(format!("--out {}: is a directory: name a file in it", out.display()));
+        return Exit::Input;
+    }
     let folder = out.parent().filter(|folder| *folder != Path::new("")).unwrap_or(Path::new("."));
     if let Err(error) = folder::check(folder) {
         console.error(error.to_string());
