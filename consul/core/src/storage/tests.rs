@@ -258,8 +258,7 @@ fn a_server_without_its_identity_refuses_before_it_changes_a_file() {
     };
     let before = contents();
     let (peer, mut rng) = (Peer::default(), Rng::from_seed([1; 32]));
-    let opened =
-        data_dir::open(dir.shared(), &peer, Compaction::default(), Planted::default(), &mut rng);
+    let opened = open(dir.shared(), &peer, Compaction::default(), Planted::default(), &mut rng);
     let error = opened.map(drop).unwrap_err().to_string();
     assert!(error.contains("identity") && error.contains("is missing"), "{error}");
     assert_eq!(contents(), before);
