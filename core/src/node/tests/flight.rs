@@ -216,6 +216,20 @@ fn keys_and_payloads_are_recorded_only_on_request() {
 }
 
 #[test]
+fn a_gossiped_event_keeps_its_age_when_its_payload_is_replaced() {
+    let mut wire = recorded(&RecorderOptions::default());
+    wire.crash(0);
+    let payload = Bytes::from_static(PAYLOAD);
+    wire.command(1, Command::UserEvent { name: "e".into(), payload, coalesce: false });
+    wire.run(Duration::from_millis(50));
+    // The new process withholds the late gossip. Without the age it would hold the event, and run it later.
+    wire.start(0, 2);
+    wire.recorder = Some(Recorder::new(&RecorderOptions::default(), [9; 32]));
+    wire.run(seconds(20));
+    assert_eq!(replay(&wire.file()).divergences, []);
+}
+
+#[test]
 fn a_divergence_names_its_input() {
     let mut wire = recorded(&RecorderOptions::default());
     let recorder = wire.recorder.take();

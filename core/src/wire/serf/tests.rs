@@ -47,13 +47,17 @@ fn no_damaged_byte_gives_a_gossiped_event_a_wrong_age() {
     let mut message = Vec::new();
     encode_user_event(&event, &mut message);
     let body = &message[1..];
-    assert!(body.starts_with(b"\x85\xa1A\xa6\x00\x00\x05\xdc\x81\xe1"), "{body:x?}");
+    assert!(body.starts_with(b"\x85\xa1A\xa6\x00\x00\x05\xdc\x19\xc8"), "{body:x?}");
     assert_eq!(decode_user_event(body), Ok(event));
     for (index, flips) in (0..body.len()).flat_map(|at| (1..=u8::MAX).map(move |it| (at, it))) {
         let mut damaged = body.to_vec();
         damaged[index] ^= flips;
         if let Ok(read @ UserEventMessage { age: Some(_), .. }) = decode_user_event(&damaged) {
-            assert_eq!(UserEventMessage { coalesce: false, ..read }, event, "{damaged:x?}");
+            assert_eq!(
+                UserEventMessage { coalesce: false, payload, ..read },
+                event,
+                "{damaged:x?}"
+            );
         }
     }
 }

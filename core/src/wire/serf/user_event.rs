@@ -69,12 +69,13 @@ pub fn decode_user_event(body: &[u8]) -> Result<UserEventMessage<'_>, DecodeErro
 ///
 /// A node that takes an event for older than it is may withhold it for good. The datagram's checksum cannot prevent that: gossip on pings
 /// and acks has none, and Serf's agents pass a damaged message on as they got it.
+///
+/// The payload is left out, because flight recordings replace it: they would lose the age, and reveal 16 bits of a secret.
 fn checked_age(age: u32, event: &UserEventMessage<'_>) -> [u8; CHECKED_AGE_BYTES] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&age.to_be_bytes());
     hasher.update(&event.ltime.to_be_bytes());
     hasher.update(event.name.as_bytes());
-    hasher.update(event.payload.unwrap_or_default());
     let ([a, b, c, d], [_, _, e, f]) = (age.to_be_bytes(), hasher.finalize().to_be_bytes());
     [a, b, c, d, e, f]
 }
