@@ -10,6 +10,11 @@ use uwasa_consul_core::http::{self, RequestContext, Response, target};
 use super::Reply;
 use crate::agent::RunningAgent;
 
+/// Browsers send this header only over HTTPS or to localhost, and no page can set it. So a request that has it does not come from a
+/// page whose name was rebound to this agent, even if a proxy has ended its TLS. The browser itself hides the response from other
+/// sites. `X-Forwarded-Proto` would prove nothing, because a page can set it.
+const FETCH_SITE: &str = "sec-fetch-site";
+
 /// The other end of a connection.
 #[derive(Clone, Copy)]
 pub(super) struct Caller {
@@ -55,12 +60,13 @@ pub(super) fn refusal<'a>(
         && on_loopback
         && !by_tls
         && is_browser(&header)
+        && header(FETCH_SITE).is_none()
         && let Some(host) = header("host")
         && !is_accepted_host(agent, host)
         && !header("origin").is_some_and(|origin| is_own_page(agent, origin, None))
     {
         let text = format!(
-            "Pages of {host} may read nothing here: for a web UI behind a proxy, allow its origin with Access-Control-Allow-Origin in http_config.response_headers"
+            "Pages of {host} may read nothing here: for a web UI behind a proxy, use HTTPS, or allow its origin with Access-Control-Allow-Origin in http_config.response_headers"
         );
         return Some(Response::text(403, text));
     }
@@ -77,6 +83,7 @@ pub(super) fn refusal<'a>(
         return None;
     }
     if let Some(origin) = header("origin")
+        && header(FETCH_SITE) != Some("same-origin")
         && !is_own_page(
             agent,
             origin,

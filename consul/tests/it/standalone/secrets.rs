@@ -82,17 +82,19 @@ fn the_local_config_of_a_container_is_private() {
     }
 }
 
+fn status(agent: &Agent, line: &str, host: &str, headers: &str) -> u16 {
+    let mut stream = TcpStream::connect((agent.ip, 8500)).unwrap();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
+    let request = format!("{line} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n");
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut start = [0; 12];
+    stream.read_exact(&mut start).unwrap();
+    String::from_utf8_lossy(&start[9..]).parse().unwrap()
+}
+
 /// The statuses of a read that the plain reader serves, and of one that hyper serves.
 fn statuses(agent: &Agent, host: &str, headers: &str) -> [u16; 2] {
-    ["catalog/nodes", "agent/self"].map(|path| {
-        let mut stream = TcpStream::connect((agent.ip, 8500)).unwrap();
-        stream.set_read_timeout(Some(DEADLINE)).unwrap();
-        let request = format!("GET /v1/{path} HTTP/1.1\r\nHost: {host}\r\n{headers}\r\n\r\n");
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut start = [0; 12];
-        stream.read_exact(&mut start).unwrap();
-        String::from_utf8_lossy(&start[9..]).parse().unwrap()
-    })
+    ["GET /v1/catalog/nodes", "GET /v1/agent/self"].map(|line| status(agent, line, host, headers))
 }
 
 #[test]
@@ -104,6 +106,8 @@ fn a_page_whose_name_was_rebound_to_loopback_cannot_read() {
         ("news.example:8500", BROWSER, 403),
         ("localhost.news.example", BROWSER, 403),
         ("news.example", "user-agent: curl/8\r\naccept-language: en", 403),
+        ("news.example", &format!("{BROWSER}\r\nX-Forwarded-Proto: https"), 403),
+        ("consul.example", &format!("{BROWSER}\r\nSec-Fetch-Site: cross-site"), 200),
         ("localhost:8500", BROWSER, 200),
         ("[::1]:8500", BROWSER, 200),
         (agent.name(), BROWSER, 200),
@@ -113,5 +117,23 @@ fn a_page_whose_name_was_rebound_to_loopback_cannot_read() {
         ("consul.example", "user-agent: node\r\naccept-language: *\r\nsec-fetch-mode: cors", 200),
     ] {
         assert_eq!(statuses(&agent, host, headers), [status; 2], "{host}, {headers}");
+    }
+}
+
+#[test]
+fn behind_a_proxy_that_ends_tls_only_the_page_of_the_same_origin_writes() {
+    let agent = dev(&json!({}));
+    let page =
+        "Origin: https://consul.example\r\nX-Forwarded-Host: consul.example\r\nContent-Length: 0";
+    for host in ["consul.example", "127.0.0.1:8500"] {
+        for (site, expected) in [
+            ("Sec-Fetch-Site: same-origin", 200),
+            ("Sec-Fetch-Site: same-site", 403),
+            ("Sec-Fetch-Site: cross-site", 403),
+            ("X-Forwarded-Proto: https", 403),
+        ] {
+            let headers = format!("{BROWSER}\r\n{page}\r\n{site}");
+            assert_eq!(status(&agent, "PUT /v1/kv/a", host, &headers), expected, "{host}, {site}");
+        }
     }
 }

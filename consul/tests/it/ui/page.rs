@@ -23,7 +23,12 @@ impl Page {
     }
 
     pub(super) fn open_at(agent: &Agent, url: &str) -> Option<Self> {
-        let mut browser = Browser::start(Some(agent.ip), &[], check_event)?;
+        Self::open_with(agent, url, &[])
+    }
+
+    /// Starts the browser with further flags.
+    pub(super) fn open_with(agent: &Agent, url: &str, flags: &[&str]) -> Option<Self> {
+        let mut browser = Browser::start(Some(agent.ip), flags, check_event)?;
         browser.enable(&["Runtime", "Log"]);
         let page = Self(RefCell::new(browser));
         page.call("Page.navigate", &json!({"url": url}));

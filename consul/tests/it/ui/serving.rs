@@ -5,11 +5,14 @@ use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::thread::spawn;
 
 use serde_json::json;
+use uwasa_testkit::process::Process;
+use uwasa_testkit::program::Program;
 use uwasa_testkit::wait::wait_for;
 
 use super::page::Page;
 use super::{dev, put, register};
 use crate::support::agent::{Agent, call};
+use crate::support::authority::Authority;
 
 /// Forwards one request without its prefix `/tools`. Others get no answer.
 fn forward(mut client: TcpStream, agent: Ipv4Addr) -> std::io::Result<()> {
@@ -126,4 +129,38 @@ fn links_of_consuls_ui_open_their_view() {
         ));
         assert_eq!(translated, format!("{root}#/{view}"), "{path}");
     }
+}
+
+#[test]
+fn it_reads_and_writes_behind_nginx_with_https_whether_or_not_that_passes_the_host_on() {
+    let Some(nginx) = Program::Nginx.or_skip() else { return };
+    let (agent, dir) = (dev(&json!({})), tempfile::tempdir().unwrap());
+    let ip = agent.ip;
+    Authority::new("proxy").issue(dir.path(), &["consul.example"], 2100);
+    let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        .map(|kind| format!("{kind}_temp_path {kind};"))
+        .concat();
+    let config = format!(
+        "daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
+         http {{ {temporary} access_log off;
+           server {{ listen {ip}:8443 ssl; ssl_certificate cert.pem; ssl_certificate_key key.pem;
+             location /with-host/ {{ proxy_pass http://{ip}:8500/; proxy_set_header Host $host; }}
+             location /without-host/ {{ proxy_pass http://{ip}:8500/; }} }} }}"
+    );
+    let file = dir.path().join("nginx.conf");
+    std::fs::write(&file, config).unwrap();
+    let _nginx = Process::start(nginx.command().arg("-p").arg(dir.path()).arg("-c").arg(file));
+    wait_for("nginx listens", || TcpStream::connect((ip, 8443)).ok());
+
+    let names = format!("--host-resolver-rules=MAP consul.example {ip}, MAP * ~NOTFOUND");
+    for path in ["with-host", "without-host"] {
+        let url = format!("https://consul.example:8443/{path}/ui/");
+        let flags = [&*names, "--ignore-certificate-errors"];
+        let Some(page) = Page::open_with(&agent, &url, &flags) else { return };
+        page.go("new-key", &json!({}));
+        page.fill("[name=name]", path);
+        page.click("Create");
+        page.sees(&format!("Created {path}"));
+    }
+    assert_eq!(agent.get("/v1/kv/?keys"), json!(["with-host", "without-host"]));
 }
