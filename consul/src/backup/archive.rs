@@ -1,4 +1,4 @@
-//! The backup file: a gzipped tar of `meta.json`, `state.bin` and `SHA256SUMS`. One in Uwasa's format also has `uwasa-format.txt`.
+//! The backup file: a gzipped tar of `meta.json`, `state.bin` and `SHA256SUMS`.
 
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -16,8 +16,13 @@ use super::gzip::Members;
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
-/// Consul's leader panics at a state in Uwasa's format, and then fails at every start. But it first refuses an archive with a
-/// file that it does not know, and names that file in its error. Every release of Uwasa skips such a file.
+/// The `Version` in `meta.json` of a backup in Consul's format.
+const CONSUL_VERSION: u64 = 1;
+/// The `Version` of a backup in Uwasa's format. Consul's leader would panic at that state, and then fail at every start, but it
+/// refuses this version before it reads the state. Consul's `snapshot save` and `snapshot inspect` accept any version.
+const UWASA_VERSION: u64 = 2;
+/// Backups of 0.1.7 and earlier have Consul's version. Consul refuses them if this file comes first, because it does not know the
+/// name. Every release of Uwasa skips such a file.
 const MARKER: &str = "uwasa-format.txt";
 const MARKER_TEXT: &[u8] =
     b"This backup is in Uwasa's format, which HashiCorp Consul cannot restore.\n\
@@ -183,21 +188,20 @@ fn pack(
     state(&mut counted)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let id = format!("1-{index}-{}", now.as_millis());
-    let (mut meta, is_marked) = match format {
-        Format::Uwasa(meta) => (meta, true),
-        Format::Consul => (json!({}), false),
+    let (mut meta, version) = match format {
+        Format::Uwasa(meta) => (meta, UWASA_VERSION),
+        Format::Consul => (json!({}), CONSUL_VERSION),
     };
     meta["ID"] = id.into();
-    for (name, value) in [("Version", 1), ("Index", index), ("Term", 1), ("Size", counted.bytes)] {
+    for (name, value) in
+        [("Version", version), ("Index", index), ("Term", 1), ("Size", counted.bytes)]
+    {
         meta[name] = value.into();
     }
     let mut gzip = flate2::write::GzEncoder::new(out, flate2::Compression::fast());
     let (time, meta) = (now.as_secs(), format!("{meta}\n"));
     // The snapshot agent expects `meta.json` first.
     let mut sums = append_bytes(&mut gzip, META, time, meta.as_bytes())?;
-    if is_marked {
-        sums += &append_bytes(&mut gzip, MARKER, time, MARKER_TEXT)?;
-    }
     sums += &append(&mut gzip, STATE, time, counted.bytes, state)?;
     append_bytes(&mut gzip, SUMS, time, sums.as_bytes())?;
     io::copy(&mut io::repeat(0).take(2 * BLOCK), &mut gzip)?;
@@ -231,7 +235,7 @@ fn append_bytes(tar: &mut dyn Write, name: &str, time: u64, bytes: &[u8]) -> io:
 }
 
 /// The bytes to send before a backup that begins with `head`, so that Consul refuses it if it is in Uwasa's format. They are a
-/// gzip member with the marker file for a backup of 0.1.7 or earlier, and empty for every other file.
+/// gzip member with the marker file for such a backup that lacks it, and empty for every other file.
 ///
 /// # Errors
 /// The marker cannot be compressed.
@@ -431,14 +435,17 @@ mod tests {
     }
 
     #[test]
-    fn only_a_backup_in_uwasas_format_has_the_file_that_consul_refuses() {
+    fn a_backup_has_only_the_files_that_consul_knows_and_a_version_that_it_refuses() {
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
         write(&Store::default(), ("dc1", Some(7)), &mut ours).unwrap();
         write_for_consul(&Store::default(), "dc1", &mut theirs).unwrap();
-        assert_eq!(names(&ours), [META, MARKER, STATE, SUMS]);
-        assert_eq!(names(&theirs), [META, STATE, SUMS]);
+        for (archive, version) in [(&ours, 2), (&theirs, 1)] {
+            assert_eq!(names(archive), [META, STATE, SUMS]);
+            assert_eq!(read_meta(&archive[..]).unwrap()["Version"], version);
+        }
+        let marked = include_bytes!("../../tests/data/marked/backup.tgz");
         let recorded = include_bytes!("../../tests/data/from-consul/shop.snap");
-        for file in [&ours[..], &theirs, recorded, b"no archive", b""] {
+        for file in [&marked[..], &theirs, recorded, b"no archive", b""] {
             assert!(missing_marker(file).unwrap().is_empty());
         }
     }
@@ -470,7 +477,7 @@ mod tests {
     fn a_backup_that_is_cut_off_anywhere_is_refused() {
         let mut archive = Vec::new();
         write(&Store::default(), ("dc1", None), &mut archive).unwrap();
-        assert_eq!(read(&archive[..], |_, _| true).unwrap().meta["Version"], 1);
+        assert_eq!(read(&archive[..], |_, _| true).unwrap().meta["Version"], UWASA_VERSION);
         for end in 0..archive.len() {
             let error = read(&archive[..end], |_, _| true).unwrap_err().to_string();
             assert_eq!(error.contains("copy or save it again"), end >= 10, "{end}: {error}");

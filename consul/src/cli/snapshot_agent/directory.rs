@@ -1,5 +1,6 @@
 //! The directory of backups. Other clusters and other programs may keep their files in it too.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _};
@@ -12,6 +13,7 @@ use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
 
 use super::SnapshotAgentError;
+use super::lineage::{Exemption, Lineage};
 use super::schedule::{self, file_name, id_of};
 use crate::backup::archive::{self, ArchiveError, HEAD_BYTES};
 use crate::cli::snapshot;
@@ -19,48 +21,6 @@ use crate::storage;
 
 /// This file holds the name of the last backup that was copied, so that a restart does not forget a failed copy.
 const LAST_COPIED: &str = ".last-copied";
-
-/// The datacenter and the cluster ID in a backup's `meta.json`. Those of Consul and of 0.1.6 have none.
-fn cluster(meta: &Value) -> Option<(&str, &str)> {
-    meta["Datacenter"].as_str().zip(meta["ClusterID"].as_str())
-}
-
-/// Why a new backup is no replacement for an older file, which therefore is neither pruned nor counted.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Exemption {
-    /// The file may be another user's backup, or one that is being copied here.
-    Unreadable,
-    /// Nothing tells a cluster without an ID from an empty one that has replaced it.
-    NoClusterId,
-    OtherCluster,
-    /// The new backup comes from a server that lags, or from a cluster that was rolled back.
-    NewerState,
-}
-
-impl Exemption {
-    /// Compares the `meta.json` of an older file with that of the new backup.
-    fn of(old: Option<&Value>, new: &Value) -> Option<Self> {
-        let Some(old) = old else { return Some(Self::Unreadable) };
-        if cluster(old).is_none() {
-            Some(Self::NoClusterId)
-        } else if cluster(old) != cluster(new) {
-            Some(Self::OtherCluster)
-        } else {
-            (old["Index"].as_u64() > new["Index"].as_u64()).then_some(Self::NewerState)
-        }
-    }
-
-    const fn text(self) -> &'static str {
-        match self {
-            Self::Unreadable => "Snapshots whose cluster ID cannot be read are never pruned",
-            Self::NoClusterId => {
-                "Snapshots without a cluster ID, such as those of HashiCorp Consul's servers, are never pruned"
-            }
-            Self::OtherCluster => "Snapshots of another cluster ID are never pruned",
-            Self::NewerState => "Snapshots with a higher index than the new one are not pruned",
-        }
-    }
-}
 
 /// The path is absolute, so that the copy command may change its working directory.
 #[derive(Clone)]
@@ -173,12 +133,13 @@ impl Directory {
 
     /// Prunes among `ids`, now that the backup `newest` with this `meta.json` is stored.
     fn prune(&self, mut ids: Vec<u64>, newest: u64, meta: &Value, retain: usize) {
-        let mut exempt = BTreeMap::new();
-        if cluster(meta).is_none() {
-            exempt.insert(Exemption::NoClusterId, 1_usize);
+        let (mut lineage, mut exempt) = (Lineage::new(meta), BTreeMap::new());
+        if !lineage.is_identified() {
+            exempt.insert(Exemption::Unidentified, 1_usize);
         }
+        ids.sort_unstable_by_key(|id| Reverse(*id));
         ids.retain(|id| {
-            let Some(why) = Exemption::of(self.meta(*id).as_ref(), meta) else { return true };
+            let Some(why) = lineage.exemption(self.meta(*id).as_ref()) else { return true };
             *exempt.entry(why).or_default() += 1;
             false
         });

@@ -6,6 +6,7 @@ mod destinations;
 mod directory;
 mod error;
 mod health;
+mod lineage;
 mod schedule;
 mod settings;
 mod unsupported;

@@ -81,12 +81,17 @@ fn an_upload_that_breaks_off_changes_nothing_and_one_that_half_closes_is_restore
 }
 
 #[test]
-fn a_stored_backup_with_the_file_that_consul_refuses_is_restored() {
+fn stored_backups_that_consul_refuses_by_a_file_or_by_their_version_are_restored() {
+    let marked = include_bytes!("../../data/marked/backup.tgz");
+    let versioned = include_bytes!("../../data/version-2/backup.tgz");
     let agent = server();
-    let restored = restore(&agent, include_bytes!("../../data/marked/backup.tgz"));
-    assert_eq!(restored.status, 200, "{}", restored.text());
-    assert_eq!(agent.get("/v1/kv/?keys"), json!(["colour"]));
-    assert_eq!(get(&agent, "/v1/kv/colour?raw").text(), "blue");
+    for backup in [&marked[..], versioned] {
+        agent.write("/v1/kv/colour", "red");
+        let restored = restore(&agent, backup);
+        assert_eq!(restored.status, 200, "{}", restored.text());
+        assert_eq!(agent.get("/v1/kv/?keys"), json!(["colour"]));
+        assert_eq!(get(&agent, "/v1/kv/colour?raw").text(), "blue");
+    }
 }
 
 #[test]

@@ -232,7 +232,7 @@ fn serve(answer: impl Fn(&str) -> Vec<u8> + Send + 'static) -> String {
 }
 
 #[test]
-fn migrate_check_tells_users_of_consuls_snapshot_agent_that_their_backups_are_not_pruned() {
+fn migrate_check_tells_users_of_consuls_snapshot_agent_that_cloud_storage_is_missing() {
     let agent = Agent::new(&json!({}), true);
     for (daemons, is_named) in [("[]", false), ("[{}]", true)] {
         let address = serve(move |request| match request {
@@ -242,19 +242,21 @@ fn migrate_check_tells_users_of_consuls_snapshot_agent_that_their_backups_are_no
         });
         let text = command(&agent, &["migrate", "check", &address]).1;
         assert!(text.contains("in a backup of Consul"), "{text}");
-        assert_eq!(text.contains("never prunes"), is_named, "{text}");
+        assert_eq!(text.contains("no cloud storage"), is_named, "{text}");
     }
 }
 
 #[test]
-fn backups_without_a_cluster_id_do_not_prune_each_other() {
+fn backups_of_consuls_servers_prune_each_other_and_those_that_name_no_cluster_do_not() {
+    const UNIDENTIFIED: &[u8] = include_bytes!("../../data/format-9/backup.tgz");
     let agent = Agent::new(&json!({}), true);
-    for count in 1..=2 {
-        let address = serve(|_| CONSULS_BACKUP.to_vec());
+    for (backup, count) in
+        [(CONSULS_BACKUP, 1), (CONSULS_BACKUP, 1), (UNIDENTIFIED, 2), (UNIDENTIFIED, 3)]
+    {
+        let address = serve(|_| backup.to_vec());
         let (status, text) = once(&agent, &[&address, "-local-path=a", "-retain=1"]);
-        assert!(status == Some(0) && text.contains("without a cluster ID"), "{text}");
-        assert!(text.contains(&format!("has {count}:")), "{text}");
-        assert_eq!(files(&agent, "a").len(), count);
+        assert_eq!((status, files(&agent, "a").len()), (Some(0), count), "{text}");
+        assert_eq!(text.contains("neither a cluster ID"), backup == UNIDENTIFIED, "{text}");
     }
 }
 
