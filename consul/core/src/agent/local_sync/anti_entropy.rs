@@ -82,6 +82,8 @@ impl AntiEntropy {
                 || matches!(change, Change::Register(refused) if !refused.checks.is_empty());
             return;
         }
+        // Somebody has removed the service from the catalog, and only a full comparison brings it back.
+        round.needs_comparison |= !round.is_full && !is_denied && lacks_service(change, store);
         let refused = (change, round.substitutes.get(&at));
         match is_denied.then(|| self.withdrawals.remedy(refused, local, store, now)).flatten() {
             Some(Remedy::Send(change, deputy)) => {
@@ -130,7 +132,7 @@ pub(in crate::agent) struct Round {
     pub(super) is_full: bool,
     /// It compares nothing, and sends only what requests wait for.
     is_push: bool,
-    /// The catalog has refused a push. It may lack the node or the service that the change builds on.
+    /// The catalog has refused a change, and may lack the node or the service that the change builds on.
     needs_comparison: bool,
     /// The leader's rows of this node, if this server lags.
     rows: Option<Arc<Store>>,
@@ -433,7 +435,7 @@ impl LocalSync<'_> {
         match result {
             Err(ClusterError::Denied(_)) => round.was_refused = true,
             Err(error) if !error.is_refusal() => round.error = Some(error),
-            Err(_) if round.is_push => {}
+            Err(_) if round.is_push || round.needs_comparison => {}
             Err(error) => {
                 round.was_refused = true;
                 tracing::warn!(target: "agent", "the catalog refused a service or check of this host: {error}");
@@ -534,6 +536,15 @@ impl LocalSync<'_> {
         }
         self.shared.timers.set(Timer::AntiEntropy, next.max(state.paused_until));
     }
+}
+
+/// Whether a change has a check whose service is neither in that change nor in the catalog.
+fn lacks_service(change: &Change, store: &Store) -> bool {
+    let Change::Register(Registration { node, service: None, checks, .. }) = change else {
+        return false;
+    };
+    let mut services = checks.iter().map(|it| &it.service_id).filter(|id| !id.is_empty());
+    services.any(|id| store.services().get(&node.name, id).is_none())
 }
 
 fn describe(item: Option<&Item>) -> String {

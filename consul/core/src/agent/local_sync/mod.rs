@@ -11,6 +11,8 @@ mod consul_servers;
 mod own;
 mod push;
 mod reverted;
+#[cfg(test)]
+mod tests;
 mod verification;
 mod withdrawal;
 
