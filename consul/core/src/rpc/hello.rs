@@ -75,10 +75,10 @@ pub struct Hello {
     /// The names of the servers of Consul whose data the sender's cluster waits for, each with whether an operator has released it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) consul_servers: BTreeMap<String, bool>,
-    /// The servers of Consul with which a client has last worked. A server repeats the names that clients have sent.
+    /// The servers of Consul that a client's gossip lists, alive or not. A server repeats the names that clients have sent.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) named_consul_servers: BTreeSet<String>,
-    /// The sender is such a client, and its gossip still lists servers of Consul, alive or not.
+    /// The sender is a client whose gossip lists such servers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lists_consul_servers: bool,
     /// The cluster whose backup was last restored into the sender's. Only clients act on it: a restore into a test cluster must

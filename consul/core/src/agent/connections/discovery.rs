@@ -39,8 +39,14 @@ impl Connections<'_> {
         );
         let has_stranger = self.shared.links.dialled.values().any(|it| !chooser.admits(&it.name));
         self.shared.consul.has_fetched &= !review.is_changed;
+        let listed_consul = self.shared.hello.lists_consul_servers;
         self.shared.name_consul_servers();
         self.follow_kind();
+        if listed_consul && !self.shared.hello.lists_consul_servers && !self.shared.consul.are_used
+        {
+            // A server reads only the first greeting on a client's link, and would go on refusing this client.
+            self.reconnect();
+        }
         if review.needs_sync {
             self.local_sync().request_sync(true);
         }

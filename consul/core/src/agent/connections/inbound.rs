@@ -9,7 +9,7 @@ use uwasa_core::time::MILLISECOND;
 use super::{Connections, claims};
 use crate::agent::io::{ClusterError, LinkId, Output};
 use crate::agent::requests::{Origin, Task};
-use crate::agent::shared::{Caller, ELECTION_GRACE, FormerServers};
+use crate::agent::shared::{Caller, ELECTION_GRACE, former_servers};
 use crate::entry::Change;
 use crate::mutant::Mutant;
 use crate::rpc::{BackupCall, Credential, Hello, Message, Progress, RpcRequest, RpcResponse};
@@ -45,7 +45,7 @@ impl Connections<'_> {
                 foreign,
                 meter,
                 answered: Vec::new(),
-                former_servers: FormerServers::of(&peer).filter(|_| foreign.is_none()),
+                former_servers: former_servers(&peer).filter(|_| foreign.is_none()),
             },
         );
         if *sent != self.shared.hello {

@@ -89,13 +89,13 @@ pub enum ClusterError {
          Consul, or move raft/ away and restart the servers to begin empty"
     )]
     AwaitsRestore,
-    /// The cluster has no data, and has learned of the servers of Consul with these names from gossip or from a client.
+    /// The cluster has no data, and its gossip has listed the servers of Consul with these names.
     #[error(
         "the servers have no data, and wait for that of Consul's servers ({0}): run consul snapshot restore with a backup of \
          Consul. To begin empty instead, stop Consul's servers, and run for each of them: consul force-leave -prune NAME"
     )]
     AwaitsDataOf(String),
-    /// The caller has last worked with the servers of Consul with these names, and the cluster has restored no backup.
+    /// The caller's gossip lists the servers of Consul with these names, and the cluster was empty and has restored no backup.
     #[error(
         "this client comes from Consul's servers ({0}), whose data this cluster has not restored. If the cluster replaces them, \
          run consul snapshot restore with a backup of Consul, which overwrites its data. To use the cluster as it is, run: \

@@ -22,7 +22,7 @@ impl Requests<'_> {
             && (is_about_keys || is_unused(store))
     }
 
-    /// Why this server refuses the request of a client that has come from Consul's servers. Only the client's own server knows
+    /// Why this server refuses the request of a client that still lists Consul's servers. Only the client's own server knows
     /// who has sent a request, so it decides before it forwards one.
     pub(super) fn refusal_of_caller(&mut self, task: &Task) -> Option<ClusterError> {
         let Origin::Link(link, _) = task.origin else { return None };

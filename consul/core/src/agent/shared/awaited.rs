@@ -1,9 +1,9 @@
 //! Who must wait for the data of HashiCorp's Consul, when no data directory shows that a cluster replaces its servers.
 //!
-//! Gossip alone does not tell a new server of them, because it passes on no member that has failed. So a client that has last worked
-//! with Consul's servers names them in its greeting, and the servers pass the names to each other in theirs. A cluster that holds
-//! nothing yet then refuses everybody. Any other cluster may be an established one, so it refuses only such clients. Both end with
-//! the restore, or when an operator prunes the names.
+//! A cluster that holds nothing yet refuses everybody if its own gossip lists a server of Consul. But gossip passes on no member that
+//! has failed, so new servers may never see one. A client therefore names in its greeting the servers of Consul that its gossip still
+//! lists. An empty cluster refuses such clients, and no other caller. Both waits end with the restore, or when an operator prunes the
+//! names. The servers pass all names to each other in their greetings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,23 +23,11 @@ const FILE: &str = "server/consul-servers.json";
 /// Any client may send names, and each greeting of a server repeats them.
 const NAMES_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 255;
-/// Stands for the servers of a client that knows none by name, because only Consul's own program has called them.
-const UNNAMED: &str = "unnamed";
 
-/// What a client has said in its greeting of the servers of Consul with which it has last worked.
-pub(in crate::agent) struct FormerServers {
-    names: String,
-    are_in_gossip: bool,
-}
-
-impl FormerServers {
-    pub(in crate::agent) fn of(peer: &Hello) -> Option<Box<Self>> {
-        (peer.id == 0 && !peer.named_consul_servers.is_empty()).then(|| {
-            let names = peer.named_consul_servers.iter().take(NAMES_MAX).map(String::as_str);
-            let names = Vec::from_iter(names).join(", ");
-            Box::new(Self { names, are_in_gossip: peer.lists_consul_servers })
-        })
-    }
+/// The servers of Consul that a client's gossip lists, as a text for its refusal.
+pub(in crate::agent) fn former_servers(peer: &Hello) -> Option<Box<str>> {
+    let names = peer.named_consul_servers.iter().take(NAMES_MAX).map(String::as_str);
+    peer.lists_consul_servers.then(|| Vec::from_iter(names).join(", ").into())
 }
 
 #[derive(Default)]
@@ -48,7 +36,8 @@ pub(in crate::agent) struct Awaited {
     pub(in crate::agent) released: BTreeMap<String, bool>,
     /// What the data directory has.
     saved: BTreeMap<String, bool>,
-    /// The names that clients have sent. They stop a cluster only while it holds nothing.
+    /// The names that clients have sent while the cluster was empty. They stay, or the first write of another caller would show
+    /// those clients an empty catalog.
     pub(in crate::agent) named: BTreeSet<String>,
     /// The cluster has held something since this server's start.
     is_established: bool,
@@ -112,15 +101,10 @@ impl Shared {
 
     /// On a client: brings the names for its next greetings up to date.
     pub(in crate::agent) fn name_consul_servers(&mut self) {
-        let (memory, mut names) = (&self.discovery.chooser.memory, BTreeSet::new());
-        let is_from_consul = memory.own == Some(Cluster::Consul);
-        let listed = if is_from_consul { self.listed_consul_servers() } else { Vec::new() };
+        let uses_uwasa = self.discovery.chooser.memory.own.and_then(Cluster::id).is_some();
+        let listed = if uses_uwasa { Vec::new() } else { self.listed_consul_servers() };
         self.hello.lists_consul_servers = !listed.is_empty();
-        if is_from_consul {
-            names = memory.addresses.keys().cloned().chain(listed).collect_tree();
-            names.extend(names.is_empty().then(|| UNNAMED.to_owned()));
-        }
-        self.hello.named_consul_servers = names;
+        self.hello.named_consul_servers = listed.into_iter().collect_tree();
         self.hello.consul_servers.clone_from(&self.awaited.released);
     }
 
@@ -137,6 +121,10 @@ impl Shared {
                 self.awaited.add(name, *is_released);
             }
         }
+        // A client of 0.2.0 also names the servers that it only remembers.
+        if !self.may_await() || peer.id == 0 && !peer.lists_consul_servers {
+            return;
+        }
         for name in peer.named_consul_servers.iter().filter(|it| it.len() <= NAME_BYTES_MAX) {
             if self.awaited.named.len() < NAMES_MAX {
                 self.awaited.named.insert(name.clone());
@@ -144,16 +132,15 @@ impl Shared {
         }
     }
 
-    /// The refusal for the client on this link, if that has come from Consul's servers and would miss their data here.
+    /// The refusal for the client on this link, if its gossip lists servers of Consul whose data it would miss here.
     pub(in crate::agent) fn refusal_of_client(&mut self, link: LinkId) -> Option<ClusterError> {
         let former = &mut self.links.accepted.get_mut(&link)?.former_servers;
-        let store = &self.view.store;
-        let is_settled = store.restored_at().is_some()
-            || self.settings.begins_empty
-            || self.awaited.has_release();
-        // A client that meets a cluster with keys, and has nothing of Consul in its gossip, was pointed at that cluster on purpose.
-        former.take_if(|it| is_settled || !store.is_blank() && !it.are_in_gossip);
-        former.as_ref().map(|it| ClusterError::ComesFromConsul(it.names.clone()))
+        former.take_if(|_| {
+            self.awaited.named.is_empty()
+                || self.awaited.has_release()
+                || self.view.store.restored_at().is_some()
+        });
+        former.as_deref().map(|names| ClusterError::ComesFromConsul(names.to_owned()))
     }
 
     /// An operator has pruned the member of this name. Returns whether it is a server of Consul that was not released yet.
@@ -164,7 +151,6 @@ impl Shared {
             || is_listed && is_unrestored && !self.awaited.released.contains_key(name);
         if is_awaited {
             self.awaited.add(name, true);
-            self.awaited.add(UNNAMED, true);
         }
         is_awaited
     }
@@ -177,7 +163,6 @@ impl Shared {
             self.awaited.released.values_mut().for_each(|it| *it = true);
         } else if !self.awaited.is_established {
             listed.extend(self.listed_consul_servers());
-            listed.extend(self.awaited.named.iter().cloned());
         }
         // The state of a server that joins an established cluster looks new for a while, so only the leader makes the wait last.
         if self.is_leader() {

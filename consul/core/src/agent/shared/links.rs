@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 
-use super::awaited::FormerServers;
 use super::holders::Holders;
 use crate::agent::io::LinkId;
 use crate::agent::meter::Meter;
@@ -83,8 +82,8 @@ pub(in crate::agent) struct Caller {
     pub(in crate::agent) meter: Meter,
     /// Its followed subscriptions that were answered since its last ping.
     pub(in crate::agent) answered: Vec<u64>,
-    /// For a client that has come from Consul's servers, until this server has agreed to serve it.
-    pub(in crate::agent) former_servers: Option<Box<FormerServers>>,
+    /// The servers of Consul that a client's gossip lists, until this server has agreed to serve that client.
+    pub(in crate::agent) former_servers: Option<Box<str>>,
 }
 
 #[derive(Default)]

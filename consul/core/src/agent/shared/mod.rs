@@ -35,7 +35,7 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
 
 use awaited::Awaited;
-pub(super) use awaited::FormerServers;
+pub(super) use awaited::former_servers;
 pub(super) use choice::REVIEW_INTERVAL;
 pub use choice::{Claim, ClaimError};
 use consul_servers::ConsulServers;

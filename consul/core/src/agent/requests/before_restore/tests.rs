@@ -34,10 +34,14 @@ fn restart(net: &mut Net, n: u8) {
     }
 }
 
-/// Starts a client that has last worked with Consul's servers `a` and `b`, which gossip no longer lists.
+/// Starts a client that has last worked with Consul's servers, and whose gossip lists `a` as failed before it meets the new server.
 fn start_client_of_consul(net: &mut Net) {
-    let addresses = json!({"a": "192.0.2.8:8300", "b": "192.0.2.9:8300"});
-    start_client(net, &json!({"addresses": addresses, "consul": true}).to_string());
+    net.isolated.insert(PRIMARY);
+    start_client(net, &known_servers_after_consul(b""));
+    list_consul(net, CLIENT, MemberStatus::Failed);
+    net.pass(60);
+    net.isolated.remove(&PRIMARY);
+    net.pass(10);
 }
 
 fn start_client(net: &mut Net, known_servers: &str) {
@@ -73,18 +77,50 @@ fn waits(net: &mut Net, n: u8) -> bool {
 }
 
 #[test]
-fn a_client_of_consul_makes_new_servers_wait_until_every_name_is_pruned() {
+fn servers_that_start_a_minute_after_consuls_have_stopped_refuse_only_the_clients_that_list_those()
+{
     for at in [PRIMARY, CLIENT] {
         let mut net = new_server();
-        start_client_of_consul(&mut net);
         net.ok(PRIMARY, ROOT, "agent/service/register", &json!({"Name": "exporter"}));
-        net.pass(3);
-        assert!(waits(&mut net, CLIENT) && waits(&mut net, PRIMARY));
-        assert!(prune(&mut net, at, "a") && !prune(&mut net, at, "unknown"));
+        start_client_of_consul(&mut net);
+        assert!(waits(&mut net, CLIENT) && !waits(&mut net, PRIMARY));
+        // The key that the server has just taken is not the client's data.
+        net.isolate(CLIENT);
+        net.isolated.clear();
+        net.pass(10);
         assert!(waits(&mut net, CLIENT));
-        assert!(prune(&mut net, at, "b"));
+        assert!(!prune(&mut net, at, "unknown") && prune(&mut net, at, "a"));
         assert!(!waits(&mut net, CLIENT));
     }
+}
+
+#[test]
+fn a_client_is_served_once_its_gossip_has_reaped_consuls_servers() {
+    let mut net = new_server();
+    start_client_of_consul(&mut net);
+    assert!(waits(&mut net, CLIENT));
+    net.input(CLIENT, Input::Reaped("a".into()));
+    net.pass(3);
+    assert!(!waits(&mut net, CLIENT));
+}
+
+#[test]
+fn a_former_client_of_consul_does_not_stop_a_new_cluster() {
+    let remembered = json!({"addresses": {"a": "192.0.2.8:8300"}, "consul": true}).to_string();
+    for known_servers in [remembered, known_servers_after_consul(b"")] {
+        let mut net = new_server();
+        start_client(&mut net, &known_servers);
+        assert!(!waits(&mut net, CLIENT) && !waits(&mut net, PRIMARY));
+    }
+}
+
+#[test]
+fn the_servers_that_a_client_of_0_2_0_only_remembers_stop_nobody() {
+    let mut net = new_server();
+    let (own, now) = (net.agent(PRIMARY).hello().clone(), net.now);
+    let peer = Hello { named_consul_servers: ["unnamed".to_owned()].into(), ..Hello::default() };
+    net.agent(PRIMARY).accept(&own, peer, now);
+    assert!(!net.agent(PRIMARY).hello().awaits_data_of("unnamed") && !waits(&mut net, PRIMARY));
 }
 
 #[test]
@@ -109,48 +145,35 @@ fn a_member_that_gossip_reaps_is_still_awaited() {
 }
 
 #[test]
-fn an_established_cluster_refuses_only_the_client_that_comes_from_consul() {
+fn a_cluster_that_is_in_use_serves_a_client_that_lists_consuls_servers() {
+    for (path, body) in [
+        ("kv/earlier", json!(1)),
+        (
+            "catalog/register",
+            json!({"Node": "outside", "Address": "192.0.2.7", "Service": {"Service": "web"}}),
+        ),
+        ("query", json!({"Name": "q", "Service": {"Service": "web"}})),
+    ] {
+        let mut net = new_server();
+        net.ok(PRIMARY, ROOT, path, &body);
+        start_client_of_consul(&mut net);
+        assert!(!waits(&mut net, CLIENT), "{path}");
+    }
+}
+
+#[test]
+fn a_cluster_that_holds_anything_is_not_stopped_by_consuls_servers_in_its_gossip() {
     for (path, body) in [
         ("agent/service/register", json!({"Name": "web"})),
         ("catalog/register", json!({"Node": "outside", "Address": "192.0.2.7"})),
-        ("query", json!({"Name": "q", "Service": {"Service": "web"}})),
         ("acl/policy", json!({"Name": "p"})),
     ] {
-        for at in [PRIMARY, CLIENT] {
-            let mut net = new_server();
-            net.ok(PRIMARY, ROOT, path, &body);
-            net.pass(3);
-            meet_consul(&mut net);
-            start_client_of_consul(&mut net);
-            assert!(waits(&mut net, CLIENT), "{path}");
-            net.ok(PRIMARY, ROOT, "session/create", &json!({"Checks": []}));
-            assert!(waits(&mut net, CLIENT), "{path}");
-            assert!(prune(&mut net, at, "b") && !waits(&mut net, CLIENT), "{path}");
-        }
-    }
-}
-
-#[test]
-fn keys_satisfy_a_client_of_consul_only_if_its_gossip_lists_no_server_of_consul() {
-    for is_listed in [false, true] {
         let mut net = new_server();
-        assert!(!waits(&mut net, PRIMARY));
-        net.isolated.insert(PRIMARY);
-        start_client_of_consul(&mut net);
-        if is_listed {
-            list_consul(&mut net, CLIENT, MemberStatus::Failed);
-        }
-        restart(&mut net, PRIMARY);
-        assert_eq!((waits(&mut net, CLIENT), waits(&mut net, PRIMARY)), (is_listed, false));
+        net.ok(PRIMARY, ROOT, path, &body);
+        net.pass(3);
+        meet_consul(&mut net);
+        assert!(!waits(&mut net, PRIMARY), "{path}");
     }
-}
-
-#[test]
-fn a_client_that_has_never_called_consuls_servers_still_waits_for_their_data() {
-    let mut net = new_server();
-    start_client(&mut net, &known_servers_after_consul(b""));
-    assert!(waits(&mut net, CLIENT) && waits(&mut net, PRIMARY));
-    assert!(prune(&mut net, PRIMARY, "unnamed") && !waits(&mut net, CLIENT));
 }
 
 #[test]
