@@ -98,6 +98,11 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
+/// A string in a list or a map. As in Consul, `null` is the empty string: JSON encoders write it for a variable that is not set.
+fn element(value: &Value) -> Option<String> {
+    if value.is_null() { Some(String::new()) } else { value.as_str().map(str::to_owned) }
+}
+
 /// An integer, also if it is written as `8080.0` or `1e3`: some generators of JSON have only floats.
 #[expect(clippy::cast_possible_truncation, reason = "it is whole and in range")]
 pub(crate) fn whole(value: &Value) -> Option<i64> {
@@ -253,13 +258,9 @@ impl Fields {
     pub fn texts(&mut self, name: &str) -> Vec<String> {
         let mut texts = Vec::new();
         for (at, value) in self.list(name).unwrap_or_default().into_iter().enumerate() {
-            match value {
-                Value::String(text) => texts.push(text),
-                other => texts.extend(self.expected::<String>(
-                    &format!("{name}[{at}]"),
-                    "string",
-                    &other,
-                )),
+            match element(&value) {
+                Some(text) => texts.push(text),
+                None => drop(self.expected::<String>(&format!("{name}[{at}]"), "string", &value)),
             }
         }
         texts
@@ -269,9 +270,9 @@ impl Fields {
     pub fn map(&mut self, name: &str) -> BTreeMap<String, String> {
         let mut map = BTreeMap::new();
         for (key, value) in self.object(name).unwrap_or_default() {
-            match value {
-                Value::String(text) => drop(map.insert(key, text)),
-                other => drop(self.expected::<String>(&format!("{name}[{key}]"), "string", &other)),
+            match element(&value) {
+                Some(text) => drop(map.insert(key, text)),
+                None => drop(self.expected::<String>(&format!("{name}[{key}]"), "string", &value)),
             }
         }
         map
@@ -324,12 +325,11 @@ impl Fields {
     pub fn lists(&mut self, name: &str) -> BTreeMap<String, Vec<String>> {
         let mut map = BTreeMap::new();
         for (key, value) in self.object(name).unwrap_or_default() {
-            let texts = value
-                .as_array()
-                .map(|list| list.iter().map(|text| text.as_str().map(str::to_owned)).collect());
-            match texts {
-                Some(Some(texts)) => drop(map.insert(key, texts)),
-                _ => {
+            let list =
+                if value.is_null() { Some(&[][..]) } else { value.as_array().map(|it| &**it) };
+            match list.and_then(|list| list.iter().map(element).collect()) {
+                Some(texts) => drop(map.insert(key, texts)),
+                None => {
                     let at = format!("{name}[{key}]");
                     let _: Option<()> = self.expected(&at, "list of strings", &value);
                 }

@@ -64,3 +64,21 @@ fn mesh_fields_of_files_and_requests_reach_the_catalog_and_survive_a_restart() {
     let (_, text) = command(&agent, &["watch", "-type=service", "-service=p"]);
     assert!(text.contains("connect-proxy") && text.contains("socket_Path"), "{text}");
 }
+
+#[test]
+fn null_in_a_list_or_a_map_reads_as_empty() {
+    let agent = dev(&json!({"node_meta": {"rack": null}}));
+    let header = json!({"A": null, "B": [null]});
+    let check = json!({"HTTP": "http://127.0.0.1:1/", "Interval": "1h", "Header": header});
+    let service = json!({"Name": "web", "Tags": ["a", null], "Meta": {"v": null}, "Check": check});
+    let node = json!({"Node": "outside", "Address": "192.0.2.1", "NodeMeta": {"rack": null}});
+    for (target, body) in [("/v1/agent/service/register", service), ("/v1/catalog/register", node)]
+    {
+        let response = agent.put(target, &body);
+        assert_eq!(response.status, 200, "{}", response.text());
+    }
+    let web = agent.get("/v1/agent/service/web");
+    assert_eq!((&web["Tags"], &web["Meta"]), (&json!(["a", ""]), &json!({"v": ""})));
+    assert_eq!(agent.get("/v1/catalog/node/outside")["Node"]["Meta"], json!({"rack": ""}));
+    assert_eq!(agent.get("/v1/agent/self")["Meta"]["rack"], "");
+}
