@@ -142,16 +142,8 @@ pub(super) fn deregister(call: &Call) -> CommandResult {
         }
     };
     for id in ids {
-        let result = call.api.runtime.block_on(call.api.send(
-            "PUT",
-            &id_path("/v1/agent/service/deregister/", &id),
-            &[],
-            Bytes::new(),
-        ));
-        // A 404 means that the service is already deregistered.
-        let result = result.and_then(|response| {
-            if response.status == 404 { Ok(response) } else { super::api::successful(response) }
-        });
+        let path = id_path("/v1/agent/service/deregister/", &id);
+        let result = call.api.request_blocking("PUT", &path, &[], Bytes::new());
         result.map_err(|error| ServiceError::Deregister { id: id.clone(), error })?;
         say(&format!("Deregistered service: {}", one_line(&id)));
     }

@@ -112,7 +112,9 @@ impl<'a> Session<'a> {
         let params: Vec<_> = params.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let response = self.api.send(method, &path, &params, body).await?;
         let index = response.index.unwrap_or(0);
-        if may_be_absent && response.status == 404 {
+        // A proxy may answer 404 too. An agent sends an index for a missing key, and names a missing session.
+        let is_from_agent = response.index.is_some() || response.body.starts_with(b"Session id ");
+        if may_be_absent && response.status == 404 && is_from_agent {
             return Ok(Reply { body: None, index });
         }
         Ok(Reply { body: Some(successful(response)?.body), index })

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
+use super::api::ApiError;
 use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, CliError, Context as _, QUERYING, UsageError};
 use super::text::write;
@@ -56,16 +57,28 @@ async fn next(call: &Call, watcher: &mut Watcher<'_>) -> Change {
     }
 }
 
+/// Fails at once if the agent cannot be reached, does not know the token, or cannot watch the datacenter of `-datacenter`.
+fn check_agent(call: &Call, watch: &Watch) -> Result<(), CliError> {
+    let (agent, datacenter) =
+        (call.api.get::<Value>("/v1/agent/self", &[]), call.text("datacenter"));
+    // Without `-datacenter` nothing in the answer is needed, so the token need not have `agent:read`.
+    let lacks_right = matches!(&agent, Err(ApiError::Status(it)) if it.status == 403 && !String::from_utf8_lossy(&it.body).contains("ACL not found"));
+    if lacks_right && datacenter.is_empty() {
+        return Ok(());
+    }
+    let agent = agent.context(QUERYING)?;
+    if let Some(own) = agent["Config"]["Datacenter"].as_str().filter(|_| !datacenter.is_empty()) {
+        watch.check_datacenter(datacenter, own)?;
+    }
+    Ok(())
+}
+
 pub(super) fn run(call: &Call) -> CommandResult {
     if call.text("type").is_empty() {
         return Err(UsageError::NoWatchType.into());
     }
     let watch = Watch::new(parameters(call)?)?;
-    let agent: Value = call.api.get("/v1/agent/self", &[]).context(QUERYING)?;
-    let datacenter = call.text("datacenter");
-    if let Some(own) = agent["Config"]["Datacenter"].as_str().filter(|_| !datacenter.is_empty()) {
-        watch.check_datacenter(datacenter, own)?;
-    }
+    check_agent(call, &watch)?;
     call.api.runtime.block_on(async {
         let mut watcher = Watcher::new(&watch);
         if call.args.is_empty() {

@@ -15,6 +15,9 @@ use super::{Error, Upload, connect, send, whole};
 use crate::stream::Stream;
 use crate::tls::TlsClient;
 
+const HTTP_VARIABLES: [&str; 2] = ["HTTP_PROXY", "http_proxy"];
+const HTTPS_VARIABLES: [&str; 2] = ["HTTPS_PROXY", "https_proxy"];
+
 /// Why a proxy cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProxyError {
@@ -30,7 +33,7 @@ pub(crate) enum ProxyError {
 /// A proxy of HTTP.
 pub(crate) struct Proxy {
     /// The environment variable that names it.
-    variable: &'static str,
+    pub(crate) variable: &'static str,
     /// Its address. A password in its URL has become the header `Authorization`.
     place: Request,
 }
@@ -93,6 +96,12 @@ fn exempts(entry: &str, url: &Url) -> bool {
 }
 
 impl Proxy {
+    /// The variables that name a proxy in the environment of this process.
+    pub(crate) fn variables() -> Vec<&'static str> {
+        let names = HTTP_VARIABLES.into_iter().chain(HTTPS_VARIABLES);
+        names.filter(|name| variable(name).is_some_and(|it| !it.is_empty())).collect()
+    }
+
     /// The proxy that this process uses for a URL. `None`: the URL is reached directly.
     ///
     /// # Errors
@@ -112,8 +121,7 @@ impl Proxy {
                 .find_map(|name| Some((name, environment(name).filter(|it| !it.is_empty())?)))
         };
         let is_secure = url.scheme() == "https";
-        let names =
-            if is_secure { ["HTTPS_PROXY", "https_proxy"] } else { ["HTTP_PROXY", "http_proxy"] };
+        let names = if is_secure { HTTPS_VARIABLES } else { HTTP_VARIABLES };
         let Some((variable, value)) = read(names) else { return Ok(None) };
         let exemptions = read(["NO_PROXY", "no_proxy"]).unwrap_or_default().1.to_lowercase();
         if is_loopback(url) || exemptions.split(',').any(|entry| exempts(entry.trim(), url)) {

@@ -225,11 +225,11 @@ impl<'a> Watcher<'a> {
     /// Checks the status of a response and records its index.
     ///
     /// # Errors
-    /// The status is neither 200 nor 404.
+    /// The status is neither 200 nor an agent's 404, which has an index, unlike that of a proxy.
     pub(crate) fn read(&mut self, mut response: Fetched) -> Result<Fetched, QueryError> {
         match response.status {
             200 => {}
-            404 => response.body = "null".into(),
+            404 if response.index.is_some() => response.body = "null".into(),
             status => return Err(StatusError { status, body: response.body }.into()),
         }
         // An index that goes backwards means that the state was replaced, so the watch starts over. The event index is

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use uwasa_consul_core::entry::{CRITICAL, PASSING, WARNING};
 
 use super::{Outcome, USER_AGENT};
-use crate::http_client::{self, Fetch};
+use crate::http_client::{self, Fetch, Proxy};
 
 /// The configured headers, and the usual ones that they do not replace.
 pub(super) fn headers(configured: &BTreeMap<String, Vec<String>>) -> Vec<(String, String)> {
@@ -29,6 +29,12 @@ pub(super) fn headers(configured: &BTreeMap<String, Vec<String>>) -> Vec<(String
     headers
 }
 
+/// A remark for a check that gets no response, if Consul's agent would have sent it through a proxy.
+fn unused_proxy(url: &str) -> String {
+    let Ok(Some(Proxy { variable, .. })) = Proxy::of(url) else { return String::new() };
+    format!(" ({variable} is set, but checks connect directly and use no proxy)")
+}
+
 /// The status code decides, also if the body breaks off or has no end.
 pub(super) async fn run(
     fetch: &Fetch<'_>,
@@ -42,8 +48,8 @@ pub(super) async fn run(
     let deadline = Instant::now() + limit;
     let response = match timeout_at(deadline, http_client::follow(fetch, server_name)).await {
         Ok(Ok(response)) => response,
-        Ok(Err(error)) => return failed(error.to_string()),
-        Err(_) => return failed(format!("no answer within {limit:?}")),
+        Ok(Err(error)) => return failed(format!("{error}{}", unused_proxy(fetch.url))),
+        Err(_) => return failed(format!("no answer within {limit:?}{}", unused_proxy(fetch.url))),
     };
     let (code, reason) = (response.status().as_u16(), http_client::reason(&response));
     let mut tail = VecDeque::new();

@@ -19,6 +19,7 @@ use super::say;
 use super::snapshot::{self, SnapshotError};
 use crate::config::{self, Config, Loaded, Warning};
 use crate::console::one_line;
+use crate::http_client::Proxy;
 use crate::storage::takeover;
 use crate::tls;
 use trial::ALIVE;
@@ -88,6 +89,17 @@ impl Report {
             self.client(config);
         }
         self.data_dir(config);
+    }
+
+    /// Applications may register checks at any time, so this does not depend on the checks in the files.
+    fn proxy(&mut self) {
+        let variables = Proxy::variables();
+        if !variables.is_empty() {
+            self.works.push(format!(
+                "with a warning: the environment has {}. Consul's HTTP checks use that proxy, but Uwasa's connect directly: replace a check that needs the proxy with a script check",
+                variables.join(", ")
+            ));
+        }
     }
 
     /// What changes for the callers of a client when its servers move.
@@ -212,11 +224,10 @@ impl Report {
             let names = inventory.names(what).join("\n");
             section.push(format!("a restore leaves out {what} ({count})\n{names}"));
         }
-        self.works.push("with a warning: after the move, save backups with Uwasa's consul program: HashiCorp's refuses Uwasa's archives".to_owned());
         // A token that cannot read the service gets an empty list, and the warning is not worth failing the check for.
         let daemons = call.api.get::<Vec<Value>>("/v1/catalog/service/consul-snapshot", &[]);
         if daemons.is_ok_and(|it| !it.is_empty()) {
-            self.works.push("with a warning: Uwasa's snapshot agent never prunes backups of Consul's servers, which have no cluster ID: delete them yourself. It has no cloud storage: upload with -copy-command".to_owned());
+            self.works.push("with a warning: Uwasa's snapshot agent has no cloud storage: upload with -copy-command".to_owned());
         }
         let saved = inventory.kept.iter().find(|(what, _)| **what == "ACL auth methods");
         if let Some((_, saved)) = saved {
@@ -255,6 +266,7 @@ pub(super) fn check(call: &Call) -> CommandResult {
     if let Some(Err(error)) = has_cluster.then(|| report.cluster(call)) {
         report.block(format_args!("the data was not checked; that needs a running agent and, with ACLs, a management token: {error}"));
     }
+    report.proxy();
     // A client has no WAN pool, and an agent that cannot be reached is reported above.
     let wan: Option<Vec<Value>> =
         has_cluster.then(|| call.api.get("/v1/agent/members", &[("wan", "1")]).ok()).flatten();

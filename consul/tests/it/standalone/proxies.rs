@@ -78,9 +78,15 @@ fn commands_send_the_account_of_the_environment_and_the_first_token_that_is_not_
 }
 
 #[test]
-fn the_404_of_another_server_is_not_an_empty_store() {
+fn the_404_of_another_server_does_not_mean_that_something_is_absent() {
     let (address, _heads) = listen();
-    for line in ["kv export", "kv get -recurse", "kv get k", "watch -type=key -key=k"] {
+    for line in [
+        "kv export",
+        "kv get -recurse",
+        "kv get k",
+        "watch -type=key -key=k",
+        "services deregister -id=web",
+    ] {
         let said = run(line, &[("CONSUL_HTTP_ADDR", &address)]);
         assert!(said.contains("Unexpected response code: 404"), "{line}: {said}");
     }
@@ -110,4 +116,34 @@ fn a_webhook_uses_the_proxy() {
     assert!(heads.recv_timeout(DEADLINE).unwrap().starts_with("POST http://hook.test/x "));
     let line = format!("http://hook.test through the proxy {address} of HTTP_PROXY answered 404");
     wait_for("the log", || agent.log().contains(&line).then_some(()));
+}
+
+#[test]
+fn a_check_that_cannot_connect_and_migrate_check_say_that_checks_use_no_proxy() {
+    let (address, heads) = listen();
+    let proxy = format!("http_proxy=http://u:secret@{address}");
+    let mut agent = Agent::new(&json!({}), true);
+    // Consul uses no proxy for loopback. The other name is malformed, so no name server is asked for it.
+    let check = |name, url| json!({"name": name, "http": url, "interval": "1s", "timeout": "1s"});
+    agent.config["checks"] =
+        json!([check("far", "http://no..host/"), check("near", "http://127.0.0.1:1/")]);
+    agent.prefix =
+        ["env", "NO_PROXY=", "no_proxy=", "HTTP_PROXY=", &proxy].map(String::from).into();
+    agent.start().ready();
+    let [far, near] = ["far", "near"].map(|name| {
+        wait_for("the check has run", || {
+            let output = agent.get("/v1/agent/checks")[name]["Output"].as_str()?.to_owned();
+            (!output.is_empty()).then_some(output)
+        })
+    });
+    assert!(far.contains("http_proxy is set") && !far.contains("secret"), "{far}");
+    assert!(!near.contains("proxy") && heads.try_recv().is_err(), "{near}");
+
+    for variables in [&[("HTTPS_PROXY", &*address)][..], &[]] {
+        let mut command = Command::new(program());
+        command.args(["migrate", "check", "agent.json"]).current_dir(agent.dir.path());
+        let report = command.env_clear().envs(variables.iter().copied()).output().unwrap().stdout;
+        let report = String::from_utf8(report).unwrap();
+        assert_eq!(report.contains("has HTTPS_PROXY"), !variables.is_empty(), "{report}");
+    }
 }

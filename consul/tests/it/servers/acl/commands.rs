@@ -101,6 +101,11 @@ fn lock_exec_env_and_watches_need_no_more_than_with_consul() {
     assert!(
         run(client, &["env", &flag, "-once", "-prefix=app/", "env"]).contains("GREETING=hello")
     );
+    let reader = Token::new(client, "reader", r#"key_prefix "app/" { policy = "read" }"#);
+    let reader = format!("-token={}", reader.secret);
+    assert!(
+        run(client, &["watch", &reader, "-type=key", "-key=app/GREETING"]).contains("aGVsbG8=")
+    );
     let seen = client.dir.path().join("seen");
     client.config["watches"] = json!([{"type": "key", "key": "app/GREETING", "token": token.secret, "args": ["cp", "/dev/stdin", seen]}]);
     client.save();
