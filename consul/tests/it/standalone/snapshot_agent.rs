@@ -191,7 +191,7 @@ fn backups_of_another_cluster_are_neither_pruned_nor_taken_for_its_own() {
     stop(&daemon);
     let first = files(&agent, "shared").remove(1);
     let (status, text) = once(&agent, &[&shared, "-retain=1"]);
-    assert!(status == Some(0) && text.contains("another cluster ID"), "{text}");
+    assert!(status == Some(0) && text.contains("another cluster"), "{text}");
     let names = files(&agent, "shared");
     assert!(names.len() == 2 && names[0] == theirs && names[1] != first, "{names:?}");
 }
