@@ -155,14 +155,14 @@ impl Writer {
         let is_delta = response.is_delta();
         if !response.is_large() {
             Message::Reply(number, response).encode(&mut self.batch);
-        } else if let Err(response) = self.large.push(number, response, is_delta) {
-            self.reply(number, Recipient::shed(response));
+        } else if self.large.push(number, response, is_delta).is_err() {
+            self.reply(number, Recipient::shed());
         }
     }
 
     fn review_pause(&mut self) {
-        for (number, response) in self.large.review(self.recipient.holds_up_others()) {
-            self.reply(number, Recipient::shed(response));
+        for (number, _) in self.large.review(self.recipient.holds_up_others()) {
+            self.reply(number, Recipient::shed());
         }
     }
 }

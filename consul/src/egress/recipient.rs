@@ -157,13 +157,13 @@ impl Recipient {
         if response.body_mut().is_none_or(|body| self.charge(body, is_delta, Budget::tolerates)) {
             return response;
         }
-        Self::shed(response)
+        Self::shed()
     }
 
     /// The error in place of a response that there is no memory for.
-    pub(crate) fn shed(response: RpcResponse) -> RpcResponse {
+    pub(crate) fn shed() -> RpcResponse {
         metrics::counter!("responses.dropped").increment(1);
-        response.refused(Refusal::Dropped.into())
+        RpcResponse::refusal(Refusal::Dropped)
     }
 
     /// Queues work at once. Dropping the future cancels it.
@@ -199,7 +199,7 @@ impl Recipient {
     pub(crate) fn render(&self, response: Response) -> impl Future<Output = RpcResponse> + use<> {
         let class = if response.clone_read().is_some() { Class::Read } else { Class::Urgent };
         let is_delta = response.is_delta();
-        let (refuse, mut response) = (response.refuser(), Some(response));
+        let mut response = Some(response);
         let result = self.submit(class, is_delta, move |recipient, is_trial| {
             let Some(read) = response.as_ref()?.clone_read() else {
                 return Some(recipient.keep(response.take()?.render()));
@@ -212,7 +212,7 @@ impl Recipient {
                 .is_none_or(|body| recipient.charge(body, is_delta, takes))
                 .then_some(rendered)
         });
-        async { result.await.unwrap_or_else(|refusal| refuse(refusal.into())) }
+        async { result.await.unwrap_or_else(RpcResponse::refusal) }
     }
 
     /// Renders a response whose size is bounded, such as one of DNS, ahead of all reads.

@@ -187,7 +187,7 @@ mod tests {
         (old.name, old.level) = ("old".to_owned(), 8);
         send_greeting(&mut other, &old).await.unwrap();
         let why = crate::tls::refusal(&greet(&mut one, &hello(1)).await.unwrap_err()).unwrap();
-        assert!(why.contains("agent old ") && why.contains("to 0.1.7 first"), "{why}");
+        assert!(why.contains("agent old ") && why.contains("then to 0.2.0"), "{why}");
     }
 
     #[tokio::test]

@@ -10,12 +10,12 @@ use uwasa_consul_core::http::Parsed;
 use uwasa_consul_core::replica::bootstrap::BootstrapMessage;
 use uwasa_consul_core::rpc::{
     BackupCall, Credential, Hello, Invalidation, Message, ResolveCall, RpcRequest, RpcResponse,
-    Screened, Tunnelled,
+    Screened,
 };
 use uwasa_consul_core::store::restore::Step;
 use uwasa_consul_core::store::{Snapshot, Store};
 use uwasa_fuzz::input::{Choices, request};
-use uwasa_fuzz::server::{NOW, Server, context};
+use uwasa_fuzz::server::{NOW, Server};
 
 fn call(server: &mut Server, choices: &mut Choices<'_>) -> Option<RpcRequest> {
     let restore = |step| RpcRequest::Backup(BackupCall::Restore(step, 1));
@@ -31,7 +31,6 @@ fn call(server: &mut Server, choices: &mut Choices<'_>) -> Option<RpcRequest> {
         7 => restore(Step::Begin(Uuid::nil())),
         8 => restore(Step::Chunk(Uuid::nil(), 0, empty())),
         9 => restore(Step::Commit(Uuid::nil(), 1)),
-        10..14 => RpcRequest::Http(Tunnelled::new(&request(&choices.sample())?, &context())),
         _ => {
             let Parsed::Servers(typed) = server.parse(&request(&choices.sample())?) else {
                 return None;

@@ -37,7 +37,7 @@ pub struct Signed {
     pub chain: String,
     /// The id of the CA.
     pub root: String,
-    /// The server's `verify_server_hostname`, which the client takes over. `None`: the server does not say, as one of 0.1.5.
+    /// The server's `verify_server_hostname`, which the client takes over. `None`: the reply lacks that field.
     pub verifies_server_name: Option<bool>,
 }
 

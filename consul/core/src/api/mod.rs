@@ -70,7 +70,7 @@ pub use write::{Definitions, Mutation};
 pub use write::{Pending, Proposal, Write};
 
 /// The settings of the agent that received a request.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RequestContext {
     /// The local datacenter.
     pub datacenter: String,

@@ -138,7 +138,7 @@ impl Names {
     /// The node on which the caller needs `node:write`, and the names to certify for it under this trust domain.
     ///
     /// A malformed DNS name is left out, because some TLS libraries would match one such as `s*.dc1.consul` with a server's. It is no
-    /// reason to refuse, because clients of 0.1.5 send their `dns_san` unchecked.
+    /// reason to refuse the other names.
     ///
     /// # Errors
     /// [`Refusal`].

@@ -4,7 +4,6 @@ use bytes::{BufMut as _, Bytes};
 
 use super::{Message, RpcResponse};
 use crate::api::{self, Body};
-use crate::http;
 
 /// MessagePack's marker of bytes with a 32-bit length.
 const BIN32: u8 = 0xc6;
@@ -17,7 +16,6 @@ impl RpcResponse {
                 result: Ok(Body::Json(body) | Body::Value(body) | Body::RolledBack(body)),
                 ..
             })
-            | Self::Http { body, .. }
             | Self::Nodes(body) => Some(body),
             Self::Delta(reply) => Some(&mut reply.patches),
             _ => None,
@@ -36,14 +34,10 @@ impl RpcResponse {
             && self.body_mut().is_some_and(|it| it.len() > api::QUICK_BYTES)
     }
 
-    /// The error that takes its place.
+    /// The error that takes the place of a response which cannot be rendered or sent.
     #[must_use]
-    pub fn refused(self, error: api::Error) -> Self {
-        Self::error(error, matches!(self, Self::Http { .. }))
-    }
-
-    pub(crate) fn error(error: api::Error, is_raw: bool) -> Self {
-        if is_raw { http::Response::from(error).into() } else { Self::Api(error.into()) }
+    pub fn refusal(error: impl Into<api::Error>) -> Self {
+        Self::Api(error.into().into())
     }
 
     /// The frame of [`Message::Reply`]: what precedes the body, the body, and what follows it.
@@ -83,7 +77,6 @@ mod tests {
         let body = Bytes::from(vec![7; 70_000]);
         for response in [
             RpcResponse::Api(api::Reply { is_filtered: true, ..Body::Json(body.clone()).into() }),
-            RpcResponse::Http { status: 200, headers: Vec::new(), body: body.clone() },
             RpcResponse::Nodes(body),
             RpcResponse::NotLeader,
         ] {

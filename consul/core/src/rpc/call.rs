@@ -12,7 +12,7 @@ use crate::acl::{Identity, Secret};
 use crate::api::{self, Body};
 use crate::dns;
 use crate::entry::{AclCommand, Change, LocalDetails};
-use crate::http::{self, RequestContext, Response};
+use crate::http::{self, Response};
 use crate::query::Failover;
 use crate::store::restore::Step;
 
@@ -21,9 +21,6 @@ use crate::store::restore::Step;
 pub enum RpcRequest {
     /// A request of the HTTP API; answered by [`RpcResponse::Api`].
     Api(api::Request),
-    /// The same as raw HTTP; answered by [`RpcResponse::Http`]. This release never sends it, but a leaving server of 0.1.6 or 0.1.7
-    /// reads the Raft configuration with it.
-    Http(Tunnelled),
     /// A change that originates in an agent, such as an anti-entropy registration.
     #[serde(rename = "Tell")]
     Apply(Change),
@@ -85,8 +82,7 @@ impl RpcRequest {
             | Self::Resolve(ResolveCall { datacenter, .. })
             | Self::RemoteBackup(datacenter, _) => datacenter,
             Self::As(_, request) => request.datacenter(),
-            Self::Http(_)
-            | Self::Apply(_)
+            Self::Apply(_)
             | Self::Sync(..)
             | Self::Nodes(_)
             | Self::Backup(_)
@@ -117,44 +113,8 @@ impl RpcRequest {
     pub(crate) fn body_bytes(&self) -> usize {
         match self.bare() {
             Self::Api(request) => request.body_bytes,
-            Self::Http(request) => request.body.len(),
             _ => 0,
         }
-    }
-}
-
-/// A raw HTTP request, with the context of the agent that received it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Tunnelled {
-    /// The HTTP method.
-    pub method: String,
-    /// The path and query.
-    pub target: String,
-    /// The body.
-    pub body: Bytes,
-    /// The settings of the agent that received it.
-    #[serde(rename = "facts")]
-    pub context: RequestContext,
-}
-
-impl Tunnelled {
-    /// Wraps a request.
-    #[must_use]
-    pub fn new(request: &http::Request<'_>, context: &RequestContext) -> Self {
-        let (method, target) = (request.method.to_owned(), request.target.to_owned());
-        Self { method, target, body: request.body.clone(), context: context.clone() }
-    }
-
-    /// A `GET` of this target.
-    #[must_use]
-    pub fn get(target: &str, context: &RequestContext) -> Self {
-        Self::new(&http::Request { method: "GET", target, body: Bytes::new() }, context)
-    }
-
-    /// The request as it was received.
-    #[must_use]
-    pub fn request(&self) -> http::Request<'_> {
-        http::Request { method: &self.method, target: &self.target, body: self.body.clone() }
     }
 }
 

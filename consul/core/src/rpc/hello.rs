@@ -13,7 +13,7 @@ use crate::store::restore::Origin;
 
 /// The protocol level of this release: see [`Hello::level`].
 pub const LEVEL: u32 = 9;
-/// The lowest level of a peer with which this release works. It is the level of 0.1.6 and 0.1.7.
+/// The lowest level of a peer with which this release works. It is the level of 0.2.0.
 const LEVEL_MIN: u32 = 9;
 
 /// The sender's identity.
@@ -95,7 +95,7 @@ impl Hello {
     pub fn refusal(&self) -> Option<String> {
         (self.level < LEVEL_MIN).then(|| {
             format!(
-                "agent {} runs a release before 0.1.6, which cannot work with 0.2.0 or later: upgrade all agents to 0.1.7 first. \
+                "agent {} runs a release before 0.1.6, which cannot work with this one: upgrade all agents to 0.1.7, and then to 0.2.0. \
                  See docs/consul/upgrade.md",
                 shown(&self.name, "")
             )

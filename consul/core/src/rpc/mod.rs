@@ -10,9 +10,7 @@ mod message;
 mod screen;
 
 pub use acl::{Credential, Invalidation, ResolveCall};
-pub use call::{
-    BackupCall, DnsQuestion, GossipCall, RpcRequest, RpcResponse, Staleness, Tunnelled,
-};
+pub use call::{BackupCall, DnsQuestion, GossipCall, RpcRequest, RpcResponse, Staleness};
 pub use hello::{Hello, LEVEL};
 pub use message::Message;
 pub use message::Progress;

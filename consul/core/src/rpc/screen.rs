@@ -55,7 +55,7 @@ impl LargeCall {
         let call = rmpv::decode::read_value_ref(&mut value).ok()?;
         let what = field(&call, "what")?;
         let is_among = |names: &[&str]| names.iter().any(|name| field(what, name).is_some());
-        let is_backup = is_among(&["Backup", "RemoteBackup", "Http"])
+        let is_backup = is_among(&["Backup", "RemoteBackup"])
             || field(what, "Tell").is_some_and(|change| field(change, "Restore").is_some());
         let token = field(&call, "caller").and_then(|caller| text(field(caller, "Token")?));
         let token = token.filter(|token| !token.is_empty()).unwrap_or(ANONYMOUS_SECRET);

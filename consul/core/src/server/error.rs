@@ -36,8 +36,7 @@ pub enum Failed {
     /// The WAL cannot be written. The request had no effect.
     #[error("nothing was changed: {0}")]
     Disk(Arc<StorageError>),
-    /// The servers do not support the request, which had no effect. A server answers this to a subscription if it serves none. A
-    /// leader of 0.1.6 or 0.1.7 also answers it to some writes while a server has not greeted it.
+    /// The servers do not support the request, which had no effect. A server answers this to a subscription if it serves none.
     #[error("not all servers run this version")]
     Outdated,
     /// The server of this name does not take part in ACLs. The request had no effect.

@@ -3,7 +3,6 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpStream};
 
-use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use uwasa_consul_core::{api, entry};
@@ -32,12 +31,11 @@ const RESPONSE_FRAME: u8 = 5;
 #[derive(Debug, Deserialize)]
 enum RpcResponse {
     Api(api::Reply),
-    Http { status: u16, body: Bytes },
     Done(Result<(), String>),
 }
 
-/// Calls port 8300 as a client agent of 0.1.7 does.
-fn rpc(agent: &Agent, what: &Value, is_last: bool) -> RpcResponse {
+/// Calls port 8300 as a client agent does.
+fn rpc(agent: &Agent, what: &Value) -> RpcResponse {
     let encoded = |value: Value| {
         let mut bytes = Vec::new();
         entry::encode(&value, &mut bytes);
@@ -47,7 +45,7 @@ fn rpc(agent: &Agent, what: &Value, is_last: bool) -> RpcResponse {
     let hello = encoded(
         json!({"id": 0, "name": "c", "node_id": "", "cluster": null, "expect": 0, "level": 9}),
     );
-    let call = [&[0; 8][..], &encoded(json!({"what": what, "is_last": is_last}))].concat();
+    let call = [&[0; 8][..], &encoded(json!({"what": what, "is_last": false}))].concat();
     let mut stream = connect(agent, 8300);
     stream
         .write_all(
@@ -71,22 +69,6 @@ fn rpc(agent: &Agent, what: &Value, is_last: bool) -> RpcResponse {
     }
 }
 
-/// Forwards a request whose context claims that everything is allowed.
-fn forward(agent: &Agent, method: &str, target: &str, body: &str) -> (u16, Bytes) {
-    let context = json!({
-        "datacenter": "dc1", "node": "c", "pretty": false, "value_bytes_max": 1 << 30, "txn_bytes_max": 1 << 30,
-        "session_ttl_min": 0, "remote_scripts": true, "output_max": 4_096,
-    });
-    let what =
-        json!({"Http": {"method": method, "target": target, "body": body, "facts": context}});
-    let [first, last] = [false, true].map(|is_last| match rpc(agent, &what, is_last) {
-        RpcResponse::Http { status, body } => (status, body),
-        other => panic!("{other:?}"),
-    });
-    assert_eq!(first.0, last.0, "{target}");
-    last
-}
-
 #[test]
 fn a_caller_of_a_release_before_0_1_6_is_told_to_upgrade() {
     let agent = server();
@@ -95,53 +77,17 @@ fn a_caller_of_a_release_before_0_1_6_is_told_to_upgrade() {
     let (mut stream, mut heard) = (connect(&agent, 8300), Vec::new());
     stream.write_all(recorded).unwrap();
     stream.read_to_end(&mut heard).unwrap();
-    let advice = "upgrade all agents to 0.1.7 first";
+    let advice = "upgrade all agents to 0.1.7, and then to 0.2.0";
     assert!(heard.starts_with(b"uwasa-s\0") && String::from_utf8_lossy(&heard).contains(advice));
     wait_for("the server logs why", || agent.log().contains(advice).then_some(()));
 }
 
 #[test]
-fn a_leaving_server_of_0_1_7_reads_the_raft_configuration_as_raw_http() {
-    let (status, body) = forward(&server(), "GET", "/v1/operator/raft/configuration", "");
-    let configuration: Value = serde_json::from_slice(&body).unwrap();
-    assert_eq!((status, &configuration["Servers"][0]["Leader"]), (200, &json!(true)));
-}
-
-#[test]
-fn the_server_port_serves_no_agent_endpoints() {
+fn the_server_port_takes_no_change_that_the_api_would_have_to_validate() {
     let agent = server();
-    assert_eq!(forward(&agent, "PUT", "/v1/kv/a", "1").0, 200);
-    for (method, target) in [
-        ("PUT", "/v1/agent/check/register"),
-        ("PUT", "/v1/agent/leave"),
-        ("PUT", "/v1/agent/reload"),
-        ("PUT", "/v1/event/fire/deploy"),
-        ("GET", "/v1/agent/self"),
-        ("GET", "/v1/snapshot"),
-        ("GET", "/v1/operator/keyring"),
-    ] {
-        assert_eq!(
-            forward(&agent, method, target, r#"{"Name": "c", "TTL": "1m"}"#).0,
-            403,
-            "{target}"
-        );
-    }
-    let script = r#"{"Name": "c", "Interval": "1s", "Args": ["true"]}"#;
-    assert!(forward(&agent, "PUT", "/v1/agent/check/register", script).0 >= 400);
-    assert_eq!(agent.get("/v1/agent/checks"), json!({}));
-}
-
-#[test]
-fn the_server_port_applies_the_limits_of_the_server() {
-    let agent = server();
-    assert_eq!(forward(&agent, "PUT", "/v1/kv/a", &"x".repeat(600_000)).0, 413);
-    assert!(
-        forward(&agent, "PUT", "/v1/session/create", r#"{"Node": "golden", "TTL": "1ms"}"#).0
-            >= 400
-    );
     let unchecked =
         json!({"Tell": {"Key": {"key": "a", "change": {"Set": {"value": "x", "flags": 0}}}}});
-    assert!(matches!(rpc(&agent, &unchecked, false), RpcResponse::Done(Err(_))));
+    assert!(matches!(rpc(&agent, &unchecked), RpcResponse::Done(Err(_))));
     assert_eq!(agent.get("/v1/kv/a"), Value::Null);
 }
 
@@ -152,9 +98,7 @@ fn the_server_port_applies_the_limits_of_the_server_to_typed_requests() {
         let write = json!({"Key": {"key": "a", "change": {"Set": {"value": value, "flags": 0}}}});
         let request =
             json!({"datacenter": datacenter, "token": "t", "operation": {"Write": write}});
-        let RpcResponse::Api(reply) = rpc(&agent, &json!({"Api": request}), false) else {
-            panic!()
-        };
+        let RpcResponse::Api(reply) = rpc(&agent, &json!({"Api": request})) else { panic!() };
         reply.result
     };
     assert!(matches!(put("", &"x".repeat(600_000)), Err(api::Error::TooLarge(_))));

@@ -71,18 +71,16 @@ impl Egress {
         }
     }
 
-    fn refuse(&mut self, (link, number, response): (LinkId, u64, Response), why: Refusal) {
-        self.on_rendered(link, number, response.refuser()(why.into()));
+    fn refuse(&mut self, (link, number, _): (LinkId, u64, Response), why: Refusal) {
+        self.on_rendered(link, number, RpcResponse::refusal(why));
     }
 
     fn on_rendered(&mut self, link: LinkId, number: u64, mut response: RpcResponse) {
         let is_delta = response.is_delta() && !self.has_mutant;
         if !is_large(&mut response) {
             self.outbox.push((link, Message::Reply(number, response)));
-        } else if let Err(response) =
-            self.backlogs.entry(link).or_default().push(number, response, is_delta)
-        {
-            self.on_rendered(link, number, response.refused(Refusal::Dropped.into()));
+        } else if self.backlogs.entry(link).or_default().push(number, response, is_delta).is_err() {
+            self.on_rendered(link, number, RpcResponse::refusal(Refusal::Dropped));
         }
     }
 
@@ -103,7 +101,8 @@ impl Egress {
             let is_due = backlog.deadline().is_some_and(|due| due <= now);
             let dropped =
                 is_due.then(|| backlog.review(self.budget.is_full())).into_iter().flatten();
-            let replies = dropped.map(|(number, it)| (number, it.refused(Refusal::Dropped.into())));
+            let replies =
+                dropped.map(|(number, _)| (number, RpcResponse::refusal(Refusal::Dropped)));
             let replies = replies.chain(std::iter::from_fn(|| backlog.pop()));
             self.outbox.extend(replies.map(|(number, it)| (*link, Message::Reply(number, it))));
         }

@@ -125,7 +125,6 @@ impl AclDuties<'_> {
         let read = AclRead::Copy {
             since: index,
             with_tokens: self.shared.gate.settings.replicates_tokens,
-            with_templates: true,
         };
         let (query, consistency) = (Query::Acl(Box::new(read)), Consistency::Leader);
         let read = Read {

@@ -13,9 +13,6 @@ const QUESTION_BYTES_MAX: usize = 4_096;
 pub(super) fn verify(request: &RpcRequest, context: &RequestContext) -> Result<(), Error> {
     match (request, request.change()) {
         (RpcRequest::Dns(question), _) => verify_question(question),
-        (RpcRequest::Http(raw), _) => {
-            ensure(raw.target.len() <= http::TARGET_BYTES_MAX, "the request target is too long")
-        }
         (RpcRequest::Api(request), _)
             if api::is_local(&request.datacenter, &context.datacenter) =>
         {

@@ -14,7 +14,7 @@ use crate::entry::Change;
 use crate::mutant::Mutant;
 use crate::rpc::{BackupCall, Credential, Hello, Message, Progress, RpcRequest, RpcResponse};
 use crate::store::restore;
-use crate::{api, http, server};
+use crate::{api, server};
 
 /// How often a server of another datacenter is sent a sign of life while its pings wait behind a long frame.
 const PROGRESS_INTERVAL: u64 = 100 * MILLISECOND;
@@ -187,10 +187,7 @@ impl Connections<'_> {
                 if foreign.is_some() && !self.admits_foreign(&mut task) {
                     return self.requests().finish(task, Err(ClusterError::NoPath));
                 }
-                if foreign.is_some()
-                    || (from == 0
-                        && matches!(*task.request, RpcRequest::Api(_) | RpcRequest::Http(_)))
-                {
+                if foreign.is_some() || (from == 0 && matches!(*task.request, RpcRequest::Api(_))) {
                     // The caller has other servers to ask.
                     task.hold = task.hold.min(ELECTION_GRACE);
                     task.until = self.now.plus_nanos(task.hold);
@@ -248,9 +245,6 @@ impl Connections<'_> {
                 let error = error.or_else(|| (request.body_bytes > limit).then(too_large));
                 error.map(|error| RpcResponse::Api(error.into()))
             }
-            RpcRequest::Http(raw) if raw.body.len() > limit => {
-                Some(http::Response::from(too_large()).into())
-            }
             RpcRequest::Apply(change) | RpcRequest::Sync(change, _) if !is_of_agents(change) => {
                 refuse("agents make no such change: use the HTTP API")
             }
@@ -268,7 +262,6 @@ impl Connections<'_> {
         let error = claims::verify(request, &self.shared.settings.context).err()?;
         Some(match request {
             RpcRequest::Api(_) => RpcResponse::Api(error.into()),
-            RpcRequest::Http(_) => http::Response::from(error).into(),
             _ => RpcResponse::Done(Err(error.to_string())),
         })
     }

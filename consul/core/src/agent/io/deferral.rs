@@ -1,8 +1,8 @@
 //! What a driver must know of a response to decide when it is rendered.
 
 use super::response::{Content, Response};
-use crate::api::{Error, Operation, Request};
-use crate::rpc::{RpcRequest, RpcResponse};
+use crate::api::{Operation, Request};
+use crate::rpc::RpcRequest;
 
 impl Response {
     /// Whether its body is in memory already, as when another agent has sent it.
@@ -33,17 +33,6 @@ impl Response {
             Content::Feed(feed) => Content::Feed(feed.clone()),
             _ => return None,
         };
-        Some(Self {
-            content,
-            parsed: self.parsed.clone(),
-            cache: self.cache,
-            account: self.account.clone(),
-        })
-    }
-
-    /// The error that would take its place, in the form that its caller expects.
-    pub fn refuser(&self) -> impl FnOnce(Error) -> RpcResponse + use<> {
-        let is_raw = self.parsed.is_some();
-        move |error| RpcResponse::error(error, is_raw)
+        Some(Self { content, cache: self.cache, account: self.account.clone() })
     }
 }

@@ -18,7 +18,6 @@ use crate::agent::meter::Account;
 use crate::api::{self, Format, Operation, Pending, QueryMeta};
 use crate::dns::{self, Answerer, Outcome, QueryContext, Source};
 use crate::entry::folded;
-use crate::http;
 use crate::memo::Memo;
 use crate::mutant::{Mutant, Planted};
 use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
@@ -27,8 +26,6 @@ use crate::store::{Applied, Snapshot, Store, Topic};
 /// A response that is decided, but may not be rendered yet.
 pub struct Response {
     pub(super) content: Content,
-    /// The request came as raw HTTP and was parsed into this one, so the response must be raw too.
-    pub(in crate::agent) parsed: Option<Arc<RpcRequest>>,
     pub(in crate::agent) cache: Option<CacheStatus>,
     pub(in crate::agent) account: Option<Account>,
 }
@@ -77,7 +74,7 @@ impl From<RpcResponse> for Response {
 
 impl From<Content> for Response {
     fn from(content: Content) -> Self {
-        Self { content, parsed: None, cache: None, account: None }
+        Self { content, cache: None, account: None }
     }
 }
 
@@ -161,12 +158,7 @@ impl Response {
         if let Some(account) = &self.account {
             account.count_response(&response);
         }
-        match (self.parsed.as_deref(), response) {
-            (Some(RpcRequest::Api(request)), RpcResponse::Api(reply)) => {
-                http::respond(request, reply).into()
-            }
-            (_, response) => response,
-        }
+        response
     }
 }
 

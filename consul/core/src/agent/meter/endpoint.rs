@@ -73,7 +73,7 @@ impl Endpoint {
             RpcRequest::Dns(_) => Self::Dns,
             RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) => Self::Snapshot,
             // A raw request is parsed before it is counted.
-            RpcRequest::Datacenters | RpcRequest::Http(_) => Self::Status,
+            RpcRequest::Datacenters => Self::Status,
             RpcRequest::Gossip(_) => Self::Operator,
             RpcRequest::Resolve(_) => Self::Token,
             RpcRequest::Acl(_) => Self::AclApply,

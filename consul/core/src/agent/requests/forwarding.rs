@@ -60,7 +60,7 @@ impl Requests<'_> {
         {
             task.request = Arc::new(RpcRequest::Backup(call.clone()));
         }
-        if let Some(task) = self.parse_raw(task).and_then(|task| self.meter_arrival(task)) {
+        if let Some(task) = self.meter_arrival(task) {
             self.attempt(task);
         }
     }

@@ -123,8 +123,6 @@ pub(in crate::agent) struct Task {
     pub(in crate::agent) credential: Credential,
     /// What a lookup has found out about its token. It counts for one verdict.
     pub(super) identity: Option<(Key, Identity)>,
-    /// `request` has arrived as [`RpcRequest::Http`], so its response must be raw HTTP too.
-    pub(super) is_raw: bool,
     /// It runs here or nowhere.
     pub(in crate::agent) is_pinned: bool,
     pub(super) began: Instant,
@@ -322,7 +320,6 @@ impl Requests<'_> {
             request: Arc::clone(request),
             credential,
             identity: None,
-            is_raw: false,
             is_pinned: false,
             began: self.now,
             hold: self.shared.hold(),
@@ -420,9 +417,6 @@ impl Requests<'_> {
                 caller.answered.push(number);
             }
             result = result.or_else(|error| Ok(self.error_response(&task, link, &error).into()));
-        }
-        if let (Ok(response), true) = (&mut result, task.is_raw) {
-            response.parsed = Some(Arc::clone(&task.request));
         }
         if let Ok(response) = &mut result {
             response.cache = task.cache;

@@ -1,43 +1,11 @@
-//! Translates at both ends of a call from another agent: raw HTTP on the way in, and errors on the way out.
-
-use std::sync::Arc;
+//! Translates the error of a call from another agent into its response.
 
 use super::Requests;
 use super::task::Task;
 use crate::agent::io::{ClusterError, LinkId};
-use crate::api::RequestContext;
-use crate::http::{self, Parsed};
-use crate::rpc::{Credential, RpcRequest, RpcResponse};
+use crate::rpc::{RpcRequest, RpcResponse};
 
 impl Requests<'_> {
-    /// Parses a raw HTTP request of an agent of 0.1.6 or 0.1.7. Returns `None` if the task has ended.
-    pub(super) fn parse_raw(&mut self, mut task: Box<Task>) -> Option<Box<Task>> {
-        let request = Arc::clone(&task.request);
-        let RpcRequest::Http(raw) = &*request else { return Some(task) };
-        if let Some(token) =
-            http::tokens(&raw.target, |_| None).next().filter(|_| task.credential.is_none())
-        {
-            task.credential = Credential::Token(token);
-        }
-        // The caller's node is the default for sessions and for `?near=_agent`.
-        let (node, pretty) = (raw.context.node.clone(), raw.context.pretty);
-        let context = RequestContext { node, pretty, ..self.shared.settings.context.clone() };
-        let response =
-            match http::parse(&raw.request(), &context, None, &mut || self.shared.new_id()) {
-                Parsed::Response(response) => response,
-                Parsed::Servers(parsed) => {
-                    (task.request, task.is_raw) = (Arc::new(RpcRequest::Api(parsed)), true);
-                    return Some(task);
-                }
-                _ => http::Response::text(
-                    403,
-                    "the server port serves no agent endpoints: use this agent's HTTP API",
-                ),
-            };
-        self.finish(task, Ok(RpcResponse::from(response).into()));
-        None
-    }
-
     /// How an error travels back to the agent that has asked.
     pub(super) fn error_response(
         &self,

@@ -44,7 +44,7 @@ pub(in crate::agent) struct Open {
     pub(in crate::agent) waits: Option<String>,
     /// The server has no state yet, so it answers no stale read.
     pub(in crate::agent) is_empty: bool,
-    /// On a server: the other server's last report, and when it arrived. Releases before 0.2.0 send none.
+    /// On a server: the other server's last report, and when it arrived.
     pub(in crate::agent) report: Option<(Instant, Arc<Report>)>,
 }
 

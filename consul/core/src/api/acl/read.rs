@@ -52,9 +52,6 @@ pub enum AclRead {
     Copy {
         since: u64,
         with_tokens: bool,
-        /// Always set, and ignored. Without it, a primary of 0.1.6 or 0.1.7 sends synthetic policies in place of templated ones.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        with_templates: bool,
     },
     Templates(TemplateRead),
     Logins(LoginRead),

@@ -63,7 +63,6 @@ pub struct Links {
     pub roles: Vec<Reference>,
     pub services: Vec<ServiceIdentity>,
     pub nodes: Vec<NodeIdentity>,
-    /// Encoded even if it is empty: a server of 0.1.6 or 0.1.7 would take a missing list for one that an older agent has dropped.
     #[serde(default)]
     pub templates: Vec<TemplatedPolicy>,
 }

@@ -25,7 +25,7 @@ pub struct Origin {
     /// The node ids of Uwasa's servers, if they have to stand in for it.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) servers: BTreeSet<String>,
-    /// The modify index of the restore; 0 until that takes effect, and in the greeting of 0.1.7. It is above all indexes in the
+    /// The modify index of the restore; 0 until that takes effect. It is above all indexes in the
     /// backup. So if two clusters have restored each other's backups, the later restore has the higher index.
     #[serde(skip_serializing_if = "is_zero")]
     pub(crate) restored_at: u64,

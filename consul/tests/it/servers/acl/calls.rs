@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde_json::json;
 use uwasa_consul_core::entry::{Change, Deregistration};
 use uwasa_consul_core::http::{self, Parsed, Request, RequestContext};
-use uwasa_consul_core::rpc::{BackupCall, GossipCall, Message, ResolveCall, RpcRequest, Tunnelled};
+use uwasa_consul_core::rpc::{BackupCall, GossipCall, Message, ResolveCall, RpcRequest};
 use uwasa_testkit::wait::DEADLINE;
 
 use super::{ROOT, cluster, ok};
@@ -47,7 +47,6 @@ fn calls() -> Vec<(RpcRequest, bool)> {
             panic!("{target}")
         };
         all.push((RpcRequest::Api(typed), is_refused));
-        all.push((RpcRequest::Http(Tunnelled::new(&request, &context)), is_refused));
     }
     for call in [
         json!({"Fire": {"name": "consul:event:e", "payload": []}}),

@@ -64,7 +64,7 @@ impl Cluster {
         let (number, token) = (self.signings.sent, process.agent.gate().token(TokenKind::Agent));
         (tls.asking, self.signings.sent) = (Some(number), number + 1);
         let (datacenter, node) = (&it.context.datacenter, &it.context.node);
-        // Clients of 0.1.5 send their `dns_san` unchecked.
+        // The server must not rely on a client to check its `dns_san`.
         let hosts = vec!["localhost".to_owned(), format!("s*.{datacenter}.consul")];
         let names = Names {
             uris: vec![client_uri("unknown", datacenter, node)],

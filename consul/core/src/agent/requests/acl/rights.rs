@@ -41,7 +41,6 @@ fn authorize(request: &RpcRequest, store: &Store, caller: &Authorizer) -> Result
         // These never get here: they are public, are parsed or unwrapped before, or are judged by the driver.
         RpcRequest::Datacenters
         | RpcRequest::Resolve(_)
-        | RpcRequest::Http(_)
         | RpcRequest::As(..)
         | RpcRequest::Gossip(_) => {
             Err(Denied::Permission("this call is not served here".to_owned()))

@@ -186,9 +186,7 @@ impl Requests<'_> {
         let Some((task, Wait::Load(mut gathering))) = self.resume(id) else { return };
         gathering.outstanding -= 1;
         let connected = &mut gathering.report.connected;
-        // A server of an earlier release lists no clients, so it stays missing if those are wanted.
-        let is_whole = |part: &Report| part.connected.is_some() == connected.is_some();
-        if let Some(mut part) = result.ok().and_then(Report::of_response).filter(is_whole) {
+        if let Some(mut part) = result.ok().and_then(Report::of_response) {
             if let Some((all, more)) = connected.as_mut().zip(part.connected.as_mut()) {
                 all.append(more);
             }

@@ -8,7 +8,6 @@ use crate::agent::CachePolicy;
 use crate::agent::meter::ROWS_MAX;
 use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT, context};
 use crate::http::{self, Parsed};
-use crate::rpc::Tunnelled;
 
 fn begin(net: &mut Net, token: &str, path: &str) -> u64 {
     let request = http::Request { method: "GET", target: &format!("/v1/{path}"), body: "".into() };
@@ -53,14 +52,9 @@ fn a_server_limits_reads_and_writes_apart_and_only_counts_when_permissive() {
     assert!(
         get(&mut net, ROOT, "kv/a").1.contains("limits.request_limits.read_rate of n0 allows 3 ")
     );
-    let raw = RpcRequest::Http(Tunnelled::get("/v1/kv/a", &context(CLIENT)));
-    assert!(matches!(
-        net.submit(CLIENT, ROOT, raw).unwrap().render(),
-        RpcResponse::Http { status: 429, .. }
-    ));
     net.agent(PRIMARY).set_rate_limits(RateLimits { is_permissive: true, ..limits });
     assert_eq!(admitted(&mut net, "kv/a"), 10);
-    assert!(net.agent(PRIMARY).counters().contains(&("rpc.rate_limit.exceeded", 31)));
+    assert!(net.agent(PRIMARY).counters().contains(&("rpc.rate_limit.exceeded", 30)));
 }
 
 #[test]

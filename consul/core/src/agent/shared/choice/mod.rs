@@ -271,7 +271,7 @@ impl Chooser {
             memory.addresses.clear();
             (memory.own, self.served) = (Some(chosen), None);
         }
-        memory.restored_at = memory.restored_at.max(sighting.restored_at);
+        memory.restored_at = memory.restored_at.max(Some(sighting.restored_at));
         // A predecessor is refused only until a fail-back. It is a rival too if it runs beside this cluster after its fail-back.
         for id in &sighting.predecessors {
             if memory.predecessors.insert(*id) {

@@ -22,8 +22,8 @@ pub(super) struct Sighting {
     pub(super) former_ids: BTreeSet<ClusterId>,
     /// Those, and the cluster whose backup it has restored.
     pub(super) predecessors: BTreeSet<ClusterId>,
-    /// The index of that restore, or 0 if there was none. `None` if its servers do not tell the index, as in 0.1.7.
-    pub(super) restored_at: Option<u64>,
+    /// The index of that restore, or 0 if there was none.
+    pub(super) restored_at: u64,
     /// Node ids of Consul's servers: the live ones if this cluster is Consul's, and else those whose backup it has restored.
     pub(super) consul_servers: BTreeSet<String>,
     /// On Uwasa's servers: the node ids of those that have greeted.
@@ -48,16 +48,16 @@ impl Sighting {
         }
     }
 
-    /// Whether it has restored a backup of a cluster after that cluster's own restore, which has this index. An unknown
-    /// index may be the later one.
-    fn has_restored(&self, cluster: Cluster, index: Option<u64>) -> bool {
+    /// Whether it has restored a backup of a cluster after that cluster's own restore, which has this index.
+    fn has_restored(&self, cluster: Cluster, index: u64) -> bool {
         let is_origin = |id| self.predecessors.contains(&id) && !self.former_ids.contains(&id);
-        cluster.id().is_some_and(is_origin) && index.is_some() && self.restored_at > index
+        cluster.id().is_some_and(is_origin) && self.restored_at > index
     }
 
     /// Whether it has restored a backup of the client's own cluster, as in a fail-back. Then it is not retired any more.
     pub(super) fn has_restored_own(&self, memory: &KnownServers) -> bool {
-        memory.own.is_some_and(|own| self.has_restored(own, memory.restored_at))
+        // The file of an earlier release has no index, and its restore may have been the later one.
+        memory.own.zip(memory.restored_at).is_some_and(|(own, index)| self.has_restored(own, index))
     }
 
     /// Any cluster of Uwasa may hold the data of Consul's without saying so: an export of keys names no origin, and servers

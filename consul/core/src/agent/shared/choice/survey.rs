@@ -164,7 +164,7 @@ impl Survey {
                 is_down: false,
                 former_ids: BTreeSet::new(),
                 predecessors: BTreeSet::new(),
-                restored_at: Some(0),
+                restored_at: 0,
                 consul_servers: BTreeSet::new(),
                 node_ids: BTreeSet::new(),
                 origin_servers: BTreeSet::new(),
@@ -191,8 +191,7 @@ impl Survey {
                     sighting.origin_servers.extend(origin.servers.iter().cloned());
                 }
                 sighting.predecessors.extend(origin.cluster);
-                let known = sighting.restored_at.max(Some(origin.restored_at));
-                sighting.restored_at = known.filter(|it| *it > 0);
+                sighting.restored_at = sighting.restored_at.max(origin.restored_at);
                 sighting.consul_servers.extend(origin.consul_servers.iter().cloned());
             }
         }

@@ -14,8 +14,7 @@ fn cluster(letter: char) -> Cluster {
     if letter == 'H' { Cluster::Consul } else { Cluster::Uwasa(letter.into()) }
 }
 
-/// A letter, then `-` for a cluster without a leader, `0` for one that awaits its restore, `=` for one on the own servers,
-/// and `!` for one whose servers do not tell the index of their restore.
+/// A letter, then `-` for a cluster without a leader, `0` for one that awaits its restore, and `=` for one on the own servers.
 fn sighting(word: &str) -> Sighting {
     let (former_ids, origin, restored_at) = match &word[..1] {
         "A" if word.contains('+') => ("", "R", 20),
@@ -34,7 +33,7 @@ fn sighting(word: &str) -> Sighting {
         is_down: word.contains('-'),
         former_ids: former_ids.chars().map(u64::from).collect(),
         predecessors: former_ids.chars().chain(origin.chars()).map(u64::from).collect(),
-        restored_at: (!word.contains('!')).then_some(restored_at),
+        restored_at,
         consul_servers: word.starts_with(['H', 'M']).then(|| "h1".into()).into_iter().collect(),
         node_ids: [
             if word.starts_with(['A', 'B', 'C', 'S', 'P']) { "A" } else { &word[..1] }.into()
@@ -253,16 +252,6 @@ fn a_retired_cluster_that_restores_a_backup_of_its_successor_is_no_longer_retire
     }
     // The file of an earlier release does not tell which restore was the later one.
     assert_cases(&[("R <A", "A+", None, Some(Refused))]);
-}
-
-/// The retired cluster `A+` has been upgraded, while the current one, which has restored its backup, runs 0.1.7.
-#[test]
-fn a_restore_without_an_index_is_not_taken_for_the_earlier_one() {
-    for (history, used) in [("R*!,A+", "R?"), ("R*!,A+ R*!-", "R?"), ("A+ R*!-", "?")] {
-        let mut client = Chooser::default();
-        let found = String::from_iter(history.split(',').map(|it| client.meet(it)));
-        assert_eq!(found, used, "{history}");
-    }
 }
 
 #[test]
