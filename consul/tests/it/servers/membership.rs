@@ -176,6 +176,26 @@ fn a_server_without_bootstrap_expect_waits_to_be_added_unless_it_has_data() {
 }
 
 #[test]
+fn a_join_list_keeps_a_sole_voter_unready_only_while_gossip_lists_another_server() {
+    let mut cluster = Cluster::prepared(2, 0);
+    let [single, other] = &mut cluster.agents[..] else { panic!("two servers") };
+    single.config["bootstrap_expect"] = json!(1);
+    single.start().ready().stop(Signal::SIGTERM);
+    for server in [&mut *single, &mut *other] {
+        server.config["bootstrap_expect"] = json!(0);
+    }
+    single.config["retry_join"] = json!([single.ip]);
+    other.config["retry_join"] = json!([single.ip]);
+    single.start();
+    wait_for("the single server is ready", || single.try_get("/v1/status/ready"));
+    run(other.start().ready(), &["leave"]);
+    wait_for("the server that remains is not ready", || {
+        let answer = single.send("GET", "/v1/status/ready", &json!(null));
+        answer.text().contains("1 of 1 voters are healthy").then_some(())
+    });
+}
+
+#[test]
 fn a_data_directory_of_format_1_grows_into_three_servers() {
     let mut cluster = Cluster::prepared(3, 0);
     let first = &mut cluster.agents[0];

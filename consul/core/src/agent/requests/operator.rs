@@ -25,8 +25,11 @@ impl Requests<'_> {
             }
             (_, Some(names)) => Err(NotReady::Succeeded(names)),
             (Some(server), None) => {
-                // A server with neither `bootstrap_expect` nor a join list may be meant to stay alone.
-                let expect = server.expect.max(usize::from(!server.has_seeds));
+                // A server without `bootstrap_expect` may be meant to stay alone. A join list speaks against that only if gossip
+                // knows another server, because a single server often has the same list as its clients.
+                let servers = self.shared.members.all().filter(|it| it.server_port.is_some());
+                let may_be_single = !server.has_seeds || servers.count() < 2;
+                let expect = server.expect.max(usize::from(may_be_single));
                 self.shared.check_readiness(expect)
             }
         };
