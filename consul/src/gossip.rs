@@ -22,7 +22,7 @@ use uwasa_core::keyring::{Key, Keyring};
 use uwasa_core::tags::Tags;
 use uwasa_core::wire;
 
-use crate::config::Config;
+use crate::config::{Config, Warning};
 use crate::storage::takeover::shared_files;
 
 /// The stem of the file names of the WAN pool.
@@ -132,28 +132,38 @@ pub(crate) fn start_wan(
 
 /// A pool's keyring. The keyring file, which key rotation updates, takes precedence over `encrypt`.
 fn keys(config: &Config, file: &str) -> Result<Keyring, GossipError> {
-    let given = match config.gossip.encrypt.as_str() {
-        "" => None,
-        text => {
-            let bytes =
-                base64::decode(text).map_err(|error| GossipError::Key(error.to_string()))?;
-            Some(Key::new(&bytes).map_err(|error| GossipError::Key(error.to_string()))?)
-        }
-    };
+    let given = configured_key(config)?;
     let path = keyring_file(config, file);
     if let Some(path) = path.as_deref().filter(|path| path.exists()) {
         let keys = keyring_file::read(path).map_err(|why| GossipError::KeyringFile(format!("{why}: copy {} from another agent, or delete it and set encrypt to the current key", path.display())))?;
         if given.is_some_and(|given| !keys.keys().contains(&given)) {
-            tracing::warn!(target: "agent", "encrypt is ignored: the keys are those of {}", path.display());
+            tracing::warn!(target: "agent", "{}", Warning::KeyringWins(path.to_owned()));
         }
         return Ok(keys);
     }
     let keys = given.map(Keyring::with_primary).unwrap_or_default();
-    if let Some(path) = path.filter(|_| !keys.keys().is_empty()) {
+    // A keyring file with the package's key would override a key that the user configures after the first start.
+    if let Some(path) = path.filter(|_| !keys.keys().is_empty() && !config.has_package_key) {
         make_parent(&path)?;
         keyring_file::write(&path, &keys).map_err(GossipError::KeyringFile)?;
     }
     Ok(keys)
+}
+
+fn configured_key(config: &Config) -> Result<Option<Key>, GossipError> {
+    let text = &config.gossip.encrypt;
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let bytes = base64::decode(text).map_err(|error| GossipError::Key(error.to_string()))?;
+    Key::new(&bytes).map(Some).map_err(|error| GossipError::Key(error.to_string()))
+}
+
+/// The warning that an agent would log because its LAN keyring lacks the configured key. A file that cannot be read gives none.
+pub(crate) fn keyring_warning(config: &Config) -> Option<Warning> {
+    let (given, path) = (configured_key(config).ok()??, keyring_file(config, "local")?);
+    let keys = keyring_file::read(&path).ok()?;
+    (!keys.keys().contains(&given)).then_some(Warning::KeyringWins(path))
 }
 
 /// The path of a pool's keyring file, if it is persisted.

@@ -1,7 +1,7 @@
 //! Merges the configuration files, and reports their problems with Serf's messages.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use uwasa_agent_config::files::{Select, Source, Unread, load};
 use uwasa_agent_config::serf::{decode, invalid_durations, misspelled_keys};
@@ -16,6 +16,7 @@ use crate::hint::Hint;
 /// Reads files and directories in order; later files override earlier ones.
 ///
 /// A directory may also hold the tags file, keyring or snapshot that `flags` or a file names. Those are ignored.
+/// Returns the settings, and warnings about those that a file of an earlier Debian package overrides.
 ///
 /// # Errors
 ///
@@ -24,17 +25,17 @@ pub(super) fn read(
     paths: &[String],
     flags: &Config,
     hints: &mut Vec<Hint>,
-) -> Result<Config, Vec<String>> {
+) -> Result<(Config, Vec<String>), Vec<String>> {
     let files: Vec<_> = load(paths, Select::Serf, read_text)
         .filter_map(|source| Some((parse(&source)?, source)))
         .collect();
     let valid = files.iter().filter_map(|(content, _)| content.as_ref().ok());
     let own: BTreeSet<_> = valid.chain([flags]).flat_map(own_files).collect_tree();
-    let (mut config, mut problems) = (Config::default(), Vec::new());
+    let (mut configs, mut problems) = (Vec::new(), Vec::new());
     for (content, Source { path, is_found, text, .. }) in files {
         match content {
             _ if is_found && identity(&path).is_ok_and(|file| own.contains(&file)) => {}
-            Ok(one) => config = config.merge(one),
+            Ok(config) => configs.push((path, config)),
             Err(mut more) => {
                 problems.append(&mut more);
                 let text = text.unwrap_or_default();
@@ -45,7 +46,28 @@ pub(super) fn read(
             }
         }
     }
-    if problems.is_empty() { Ok(config) } else { Err(problems) }
+    if !problems.is_empty() {
+        return Err(problems);
+    }
+    let keyring = overridden(&configs, "keyring_file", |it| &it.keyring_file);
+    let snapshot = overridden(&configs, "snapshot_path", |it| &it.snapshot_path);
+    let config = Config::of_files(configs.into_iter().map(|(_, config)| config), flags);
+    Ok((config, [keyring, snapshot].concat()))
+}
+
+/// Warnings about the files whose value of `key` loses against that of `agent.json`. The Debian package wrote that file without
+/// `package_defaults` before 0.3.0, and an upgraded host must keep the keyring and the snapshot that it uses.
+fn overridden(files: &[(PathBuf, Config)], key: &str, value: fn(&Config) -> &str) -> Vec<String> {
+    let mut with_key = files.iter().filter(|(_, it)| !value(it).is_empty() && !it.package_defaults);
+    let Some((by, last)) = with_key.next_back().filter(|(path, _)| path.ends_with("agent.json"))
+    else {
+        return Vec::new();
+    };
+    let losers =
+        with_key.filter(|(_, it)| value(it) != value(last)).map(|(path, _)| path.display());
+    losers
+        .map(|path| format!("{key} in {path} has no effect: {} overrides it", by.display()))
+        .collect()
 }
 
 /// The files that the agent writes with this configuration, those that exist.
@@ -98,7 +120,7 @@ mod tests {
     }
 
     fn read_all(paths: &[String]) -> Result<Config, Vec<String>> {
-        read(paths, &Config::default(), &mut Vec::new())
+        read(paths, &Config::default(), &mut Vec::new()).map(|(config, _)| config)
     }
 
     #[cfg(unix)]
@@ -118,7 +140,7 @@ mod tests {
             snapshot_path: format!("{folder}/link"),
             ..Config::default()
         };
-        let config = read(std::slice::from_ref(&folder), &flags, &mut Vec::new()).unwrap();
+        let (config, _) = read(std::slice::from_ref(&folder), &flags, &mut Vec::new()).unwrap();
         assert_eq!((config.node_name.as_str(), config.role.as_str()), ("a", ""));
         // Without the flags nobody says what they are; named as configuration, they are meant as such.
         assert_eq!(read_all(&[folder]).unwrap_err().len(), 2);
@@ -139,6 +161,25 @@ mod tests {
         assert_eq!(config.node_name, "b");
         assert_eq!(config.start_join, ["1", "2", "0"]);
         assert_eq!(config.rpc_auth, "t");
+    }
+
+    #[test]
+    fn the_file_of_the_package_loses_only_on_a_new_host() {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = [dir.path().to_str().unwrap().to_owned()];
+        let read = || read(&folder, &Config::default(), &mut Vec::new()).unwrap();
+        write(dir.path(), "agent.json", r#"{"package_defaults":true,"keyring_file":"made"}"#);
+        assert_eq!(read().0.keyring_file, "made");
+        write(dir.path(), "0.json", r#"{"encrypt_key":"mine"}"#);
+        assert_eq!(read().0.keyring_file, "");
+        write(dir.path(), "0.json", r#"{"keyring_file":"mine"}"#);
+        let (config, warnings) = read();
+        assert_eq!((&*config.keyring_file, warnings.len()), ("mine", 0));
+
+        write(dir.path(), "agent.json", r#"{"keyring_file":"made"}"#);
+        let (config, warnings) = read();
+        assert_eq!(config.keyring_file, "made");
+        assert!(warnings[0].contains("0.json has no effect"), "{warnings:?}");
     }
 
     #[test]

@@ -44,9 +44,10 @@ pub(crate) enum LoadError {
 pub(crate) fn load(words: &[String], interfaces: &Interfaces) -> Result<Loaded, LoadError> {
     let flags = flags::read(words).map_err(LoadError::Flags)?;
     let (mut problems, mut hints) = (flags.problems, flags.hints);
-    let files = files::read(&flags.paths, &flags.config, &mut hints).unwrap_or_else(|mut more| {
+    let files = files::read(&flags.paths, &flags.config, &mut hints);
+    let (files, mut warnings) = files.unwrap_or_else(|mut more| {
         problems.append(&mut more);
-        Config::default()
+        Default::default()
     });
     let mut config = Config::defaults().merge(files).merge(flags.config);
     if config.node_name.is_empty() {
@@ -63,7 +64,7 @@ pub(crate) fn load(words: &[String], interfaces: &Interfaces) -> Result<Loaded, 
         hints.extend(super::hints(&config, interfaces));
         return Err(LoadError::Problems(problems, hints));
     }
-    let warnings = settle(&mut config);
+    warnings.extend(settle(&mut config));
     Ok(Loaded { config, handlers, flight: flags.flight, warnings, hints })
 }
 

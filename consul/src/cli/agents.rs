@@ -133,7 +133,8 @@ pub(super) fn validate(call: &Call) -> CommandResult {
     let format = call.text("config-format");
     config::check_format(format).map_err(CliError::ConfigFormat)?;
     let loaded = config::load_files(&call.args, format, "").map_err(CliError::Validation)?;
-    loaded.warnings.iter().chain(&loaded.config.notes).for_each(warn);
+    let keyring = crate::gossip::keyring_warning(&loaded.config);
+    loaded.warnings.iter().chain(&loaded.config.notes).chain(&keyring).for_each(warn);
     if !call.is("quiet") {
         say("Configuration is valid!");
     }

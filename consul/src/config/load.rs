@@ -1,6 +1,6 @@
 //! Loads the configuration from the command line and its files.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value};
 use uwasa_agent::file::{ReadError, read_text};
@@ -10,7 +10,7 @@ use uwasa_consul_core::fields::Fields;
 
 use super::declare::key;
 use super::error::{ConfigError, LoadError, SHOWN_MAX, Summary};
-use super::{Config, RawConfig, Warning, flags, rules, tls_conflicts};
+use super::{Config, RawConfig, Warning, flags, package, rules, tls_conflicts};
 
 /// A configuration and its warnings.
 #[derive(Debug)]
@@ -27,15 +27,32 @@ pub(crate) fn load(args: &[String]) -> Result<Loaded, LoadError> {
     let line = flags::read(args)?;
     let format = line.raw.text(key!("config_format")).to_owned();
     check_format(&format)?;
-    let (mut raw, mut warnings) = read_all(&line.paths, &format)?;
+    let mut warnings = Vec::new();
+    let files = read_all(&line.paths, &format, &mut warnings)?;
+    let mut later = RawConfig::default();
     for text in &line.fragments {
         let file = file::parse(text, true)
             .map_err(|error| ConfigError::Parse { path: "-hcl".into(), error })?;
-        raw.merge(file.raw);
+        later.merge(file.raw);
     }
-    raw.merge(line.raw);
-    let config = rules::check(raw, &mut warnings)?;
+    later.merge(line.raw);
+    let config = build(files, later, &mut warnings)?;
     Ok(Loaded { config, warnings })
+}
+
+/// Merges the files and the settings that override them, and checks the result.
+fn build(
+    files: Vec<(PathBuf, RawConfig)>,
+    later: RawConfig,
+    warnings: &mut Vec<Warning>,
+) -> Result<Config, ConfigError> {
+    let overridden = package::overridden(&files);
+    let has_package_key = package::supplies_key(files.iter().map(|(_, raw)| raw).chain([&later]));
+    let mut raw = RawConfig::of_files(files.into_iter().map(|(_, raw)| raw));
+    raw.merge(later);
+    let mut config = Config { has_package_key, ..rules::check(raw, warnings)? };
+    config.notes.extend(overridden);
+    Ok(config)
 }
 
 /// Checks the value of `-config-format`. If it is empty, each file's extension decides.
@@ -58,9 +75,13 @@ pub(crate) fn load_files(
     format: &str,
     data_dir: &str,
 ) -> Result<Loaded, ConfigError> {
-    let (mut raw, mut warnings) = read_all(paths, format)?;
-    raw.texts.entry(key!("data_dir")).or_insert_with(|| data_dir.to_owned());
-    let config = rules::check(raw, &mut warnings)?;
+    let mut warnings = Vec::new();
+    let files = read_all(paths, format, &mut warnings)?;
+    let mut later = RawConfig::default();
+    if !files.iter().any(|(_, raw)| raw.has(key!("data_dir"))) {
+        later.texts.insert(key!("data_dir"), data_dir.to_owned());
+    }
+    let config = build(files, later, &mut warnings)?;
     // Consul's `validate` accepts these, and scripts go by its exit status.
     let definitions = rules::definition_errors(&config.raw).take(SHOWN_MAX);
     warnings.extend(definitions.map(Warning::Definition));
@@ -131,14 +152,18 @@ pub(crate) fn read_blocks(
     Ok(is_found)
 }
 
-fn read_all(paths: &[String], format: &str) -> Result<(RawConfig, Vec<Warning>), ConfigError> {
-    let (mut raw, mut warnings) = (RawConfig::default(), Vec::new());
+/// The settings of each file.
+fn read_all(
+    paths: &[String],
+    format: &str,
+    warnings: &mut Vec<Warning>,
+) -> Result<Vec<(PathBuf, RawConfig)>, ConfigError> {
+    let mut files = Vec::new();
     for source in sources(paths, format) {
-        if let Some(file) = parse(source, format, &mut warnings)? {
-            raw.merge(file.raw);
-        }
+        let path = source.path.clone();
+        files.extend(parse(source, format, warnings)?.map(|file| (path, file.raw)));
     }
-    Ok((raw, warnings))
+    Ok(files)
 }
 
 /// With a `format`, every file of a directory is configuration, whatever its name.

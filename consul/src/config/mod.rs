@@ -5,6 +5,7 @@ mod error;
 mod flags;
 mod load;
 mod notes;
+mod package;
 mod protection;
 mod rules;
 mod tls;
@@ -89,6 +90,8 @@ pub(crate) struct Config {
     pub(crate) limits: LimitsConfig,
     pub(crate) rpc_tls: PortTls,
     pub(crate) https_tls: PortTls,
+    /// `encrypt` is that of the Debian package, and the user has set no other.
+    pub(crate) has_package_key: bool,
     raw: RawConfig,
     /// Warnings about settings that have no effect.
     pub(crate) notes: Vec<Warning>,

@@ -88,6 +88,7 @@ pub(super) fn check(
         limits: LimitsConfig::read(&raw),
         rpc_tls: PortTls::rpc(&raw),
         https_tls: tls,
+        has_package_key: false,
         raw,
         notes: Vec::new(),
     };

@@ -59,6 +59,13 @@ pub(crate) enum Warning {
     PlainGossip { key: &'static str },
     #[error("{setting} has no effect: {reason}")]
     Ignored { setting: &'static str, reason: &'static str },
+    #[error(
+        "{key} in {} has no effect: {} overrides it. Before you change either, read \"The Debian package\" in docs/consul/configuration.md",
+        path.display(), by.display()
+    )]
+    Overridden { key: &'static str, path: PathBuf, by: PathBuf },
+    #[error("encrypt is ignored: the keys are those of {}", .0.display())]
+    KeyringWins(PathBuf),
     #[error("{0:?} has no effect: the key is unknown; correct or remove it")]
     UnknownKey(String),
     #[error("{key} in a service definition has no effect: {reason}")]

@@ -74,6 +74,7 @@ pub(super) const FIELDS: &[Field] = &[
     field("statsd_addr", Kind::Text(|c| &mut c.statsd_addr)),
     field("metrics_addr", Kind::Text(|c| &mut c.metrics_addr)),
     field("validate_node_names", Kind::Switch(|c| &mut c.validate_node_names)),
+    field("package_defaults", Kind::Switch(|c| &mut c.package_defaults)),
     field("msgpackusenewtimeformat", Kind::IgnoredSwitch),
     field("reconnect_interval", Kind::Duration(|c| &mut c.reconnect_interval)),
     field("reconnect_timeout", Kind::Duration(|c| &mut c.reconnect_timeout)),
@@ -100,6 +101,25 @@ pub fn key(name: &str) -> Option<&'static str> {
 }
 
 impl Config {
+    /// Merges files in their order. Those with `package_defaults` come first, so that the user's win whatever their names are.
+    /// `flags` only tells whether the command line has a key.
+    #[must_use]
+    pub fn of_files(files: impl IntoIterator<Item = Self>, flags: &Self) -> Self {
+        let (mut defaults, mut own) = (Self::default(), Self::default());
+        for file in files {
+            if file.package_defaults {
+                defaults = defaults.merge(Self { package_defaults: false, ..file });
+            } else {
+                own = own.merge(file);
+            }
+        }
+        // An agent refuses a key beside a keyring file, so the user's key replaces the package's keyring.
+        if [&defaults, &own, flags].iter().any(|it| !it.encrypt_key.is_empty()) {
+            defaults.keyring_file.clear();
+        }
+        defaults.merge(own)
+    }
+
     /// Lays `later` over this: what it says wins, switches stay on, lists are joined, tags are united.
     #[must_use]
     pub fn merge(mut self, mut later: Self) -> Self {

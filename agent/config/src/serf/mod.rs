@@ -135,6 +135,8 @@ pub struct Config {
     pub statsd_addr: String,
     /// `host:port` of the Prometheus endpoint.
     pub metrics_addr: String,
+    /// The Debian package has written this file for a new host, and all other files override it.
+    pub package_defaults: bool,
 }
 
 impl Config {

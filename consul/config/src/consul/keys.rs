@@ -103,6 +103,8 @@ keys! {
         "sentinel", Block, ENTERPRISE;
         // `consul snapshot agent` reads it, and may share a configuration directory with the agent.
         "snapshot_agent", Block, Moot;
+        // `RawConfig::of_files` merges a file that has it before all others.
+        "package_defaults", Switch, Moot;
         // `protection` refuses any but the default one.
         "partition", Text, Moot;
     }

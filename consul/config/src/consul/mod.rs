@@ -40,6 +40,21 @@ pub struct RawConfig {
 }
 
 impl RawConfig {
+    /// Merges files in their order. Those with `package_defaults` come first, so that the user's win whatever their names are.
+    pub fn of_files(files: impl IntoIterator<Item = Self>) -> Self {
+        let (mut defaults, mut own) = (Self::default(), Self::default());
+        for file in files {
+            if file.is_package_defaults() { defaults.merge(file) } else { own.merge(file) }
+        }
+        defaults.merge(own);
+        defaults
+    }
+
+    /// Whether these are the settings of a file that the Debian package has written for a new host.
+    pub fn is_package_defaults(&self) -> bool {
+        self.is(declare::key!("package_defaults"))
+    }
+
     /// Merges a later source: single values are replaced, lists and maps are extended.
     pub fn merge(&mut self, later: Self) {
         self.texts.extend(later.texts);

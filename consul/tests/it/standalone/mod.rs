@@ -21,6 +21,7 @@ mod keyring;
 mod local;
 mod migration;
 mod operations;
+mod package;
 mod processes;
 mod proxies;
 mod queries;

@@ -68,7 +68,7 @@ fn merge(
     sources: &[&Source],
     account: &mut Account,
 ) -> Result<(RawConfig, Vec<Json>), ConfigError> {
-    let (mut raw, mut documents) = (RawConfig::default(), Vec::new());
+    let (mut files, mut documents) = (Vec::new(), Vec::new());
     for Source { path, text, .. } in sources {
         let file = file::parse(text, file::format_of(path) == Some("hcl")).map_err(|error| {
             ConfigError::ConsulFile { path: path.clone(), error: error.without_values().into() }
@@ -77,10 +77,10 @@ fn merge(
             format!("{}: {key} is set again ({position}): the last value is used", path.display())
         }));
         account.notes.extend(file.is_blank.then(|| format!("{} is empty", path.display())));
-        raw.merge(file.raw);
+        files.push(file.raw);
         documents.push(file.value);
     }
-    Ok((raw, documents))
+    Ok((RawConfig::of_files(files), documents))
 }
 
 /// Records every key that is set, and unsets those that are not simulated: nothing is required of their values.

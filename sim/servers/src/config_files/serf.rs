@@ -25,7 +25,7 @@ const NOT_SIMULATED: [(&str, &[&str]); 8] = [
         JOINS,
         &["start_join", "retry_join", "retry_max_attempts", "replay_on_join", "discover", "mdns"],
     ),
-    (FILES, &["tags_file"]),
+    (FILES, &["tags_file", "package_defaults"]),
     (
         LOGS,
         &[
@@ -48,7 +48,7 @@ pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Acc
     let files = decode(sources)?;
     let sources: Vec<&Source> = files.iter().map(|(source, _)| *source).collect();
     let mut account = Account::new(Agent::Serf.name(), &sources);
-    let merged = files.into_iter().fold(Config::default(), |all, (_, one)| all.merge(one));
+    let merged = Config::of_files(files.into_iter().map(|(_, file)| file), &Config::default());
     // Only a flag of the agent can switch compression off.
     let flags = Config { enable_compression: true, ..Config::default() };
     let mut config = Config::defaults().merge(merged).merge(flags);

@@ -1,0 +1,85 @@
+//! The files of the Debian package beside those of the user. `deploy/tests/roles` tests the package that writes them.
+
+use std::fs;
+
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+
+use super::command;
+use crate::support::agent::Agent;
+
+const GENERATED: &str = "AAAAAAAAAAAAAAAAAAAAAA==";
+const MINE: &str = "AQEBAQEBAQEBAQEBAQEBAQ==";
+
+/// A single server with the package's files in the directory `etc`.
+fn host(is_new: bool) -> Agent {
+    let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
+    agent.config["data_dir"] = Value::Null;
+    fs::create_dir(agent.dir.path().join("etc")).unwrap();
+    write(&agent, "server.json", &agent.config);
+    let files =
+        [("encrypt", json!({"encrypt": GENERATED})), ("consul", json!({"data_dir": "data"}))];
+    for (name, mut file) in files {
+        if is_new {
+            file["package_defaults"] = json!(true);
+        }
+        write(&agent, &format!("{name}.json"), &file);
+    }
+    agent
+}
+
+fn write(agent: &Agent, name: &str, content: &Value) {
+    fs::write(agent.dir.path().join("etc").join(name), content.to_string()).unwrap();
+}
+
+/// Starts the agent anew, and returns whether its pools have the generated key and the user's.
+fn keys_after_start(agent: &mut Agent) -> [bool; 2] {
+    if agent.runs() {
+        agent.stop(Signal::SIGKILL);
+    }
+    let list = agent.start_with("-config-dir=etc").ready().get("/v1/operator/keyring").to_string();
+    [GENERATED, MINE].map(|key| list.contains(key))
+}
+
+#[test]
+fn a_file_that_sorts_first_and_comes_after_the_first_start_overrides_the_package() {
+    let mut agent = host(true);
+    assert_eq!(keys_after_start(&mut agent), [true, false]);
+    write(&agent, "+first.hcl", &json!({"encrypt": MINE}));
+    assert_eq!(keys_after_start(&mut agent), [false, true]);
+    write(&agent, "+first.hcl", &json!({"encrypt": MINE, "data_dir": "mine"}));
+    assert_eq!(keys_after_start(&mut agent), [false, true]);
+    assert!(agent.dir.path().join("mine/serf/local.keyring").exists());
+    assert_eq!(command(&agent, &["validate", "-quiet", "etc"]), (Some(0), String::new()));
+}
+
+#[test]
+fn a_rotation_away_from_the_generated_key_survives_a_restart() {
+    let mut agent = host(true);
+    keys_after_start(&mut agent);
+    for (method, key) in [("POST", MINE), ("PUT", MINE), ("DELETE", GENERATED)] {
+        assert_eq!(agent.send(method, "/v1/operator/keyring", &json!({"Key": key})).status, 200);
+    }
+    assert_eq!(keys_after_start(&mut agent), [false, true]);
+}
+
+#[test]
+fn an_upgraded_host_keeps_its_key_and_data_dir_and_names_what_they_override() {
+    let mut agent = host(false);
+    write(&agent, "consul.hcl", &json!({"encrypt": MINE, "data_dir": "mine"}));
+    assert_eq!(keys_after_start(&mut agent), [true, false]);
+    assert!(!agent.dir.path().join("mine").exists());
+    for text in [agent.log(), command(&agent, &["validate", "etc"]).1] {
+        for (key, file) in [("encrypt", "encrypt.json"), ("data_dir", "consul.json")] {
+            let warning = format!("{key} in etc/consul.hcl has no effect: etc/{file} overrides it");
+            assert!(text.contains(&warning), "{text}");
+        }
+        assert!(!text.contains(MINE) && !text.contains(GENERATED), "{text}");
+    }
+    fs::remove_file(agent.dir.path().join("etc/encrypt.json")).unwrap();
+    let (code, text) = command(&agent, &["validate", "etc"]);
+    assert!(
+        code == Some(0) && text.contains("encrypt is ignored: the keys are those of"),
+        "{text}"
+    );
+}
