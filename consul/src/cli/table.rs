@@ -114,6 +114,11 @@ static COMMANDS: [Command; 39] = [
                 List,
                 "Configuration in HCL, which overrides the files; may be given many times",
             ),
+            Flag(
+                "auto-reload-config",
+                Switch,
+                "Reload when a configuration file or certificate changes",
+            ),
             Flag("node", Text(""), "The name of this node; else the name of the machine"),
             Flag("datacenter", Text("dc1"), "The datacenter of this agent"),
             Flag("bind", Text(""), "The address for gossip"),

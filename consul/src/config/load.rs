@@ -55,6 +55,12 @@ fn build(
     Ok(config)
 }
 
+/// The files and directories that the command line names, and which files of those directories are configuration.
+pub(crate) fn named_paths(args: &[String]) -> Option<(Vec<String>, Select)> {
+    let line = flags::read(args).ok()?;
+    Some((line.paths, selection(line.raw.text(key!("config_format")))))
+}
+
 /// Checks the value of `-config-format`. If it is empty, each file's extension decides.
 ///
 /// # Errors
@@ -166,13 +172,16 @@ fn read_all(
     Ok(files)
 }
 
-/// With a `format`, every file of a directory is configuration, whatever its name.
 fn sources(paths: &[String], format: &str) -> impl Iterator<Item = Source<ReadError>> {
-    let select = match format {
+    files::load(paths, selection(format), read_text)
+}
+
+/// With a `format`, every file of a directory is configuration, whatever its name.
+fn selection(format: &str) -> Select {
+    match format {
         "" => Select::Matching(|path| file::format_of(path).is_some()),
         _ => Select::Matching(|_| true),
-    };
-    files::load(paths, select, read_text)
+    }
 }
 
 /// Parses a file in `format`; if that is empty, in the format of its name, or else as JSON. `None` if it is skipped.

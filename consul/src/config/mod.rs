@@ -27,7 +27,7 @@ pub(crate) use keys::{
     AddressConfig, AgentConfig, AutoEncryptConfig, CheckConfig, DnsConfig, GossipConfig,
     HttpConfig, LimitsConfig, LogConfig, RaftConfig, TelemetryConfig, TlsConfig,
 };
-pub(crate) use load::{Loaded, check_format, load, load_files, read_blocks, services};
+pub(crate) use load::{Loaded, check_format, load, load_files, named_paths, read_blocks, services};
 pub(crate) use rules::NoPrivateAddress;
 pub(crate) use tls::{PortTls, offered_curves, tls_conflicts};
 pub(crate) use unix_sockets::UnixSockets;

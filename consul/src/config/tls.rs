@@ -88,6 +88,32 @@ impl PortTls {
         }
     }
 
+    /// The files and directories that these settings name.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = &String> {
+        let named = [&self.ca_file, &self.ca_path, &self.cert_file, &self.key_file];
+        named.into_iter().map(|(_, path)| path).filter(|path| !path.is_empty())
+    }
+
+    /// Takes the settings that decide who is trusted from `running`. Returns the keys that had another value.
+    pub(crate) fn keep_trust(&mut self, running: &Self) -> Vec<&'static str> {
+        let mut changed = Vec::new();
+        for (new, old) in
+            [(&mut self.ca_file, &running.ca_file), (&mut self.ca_path, &running.ca_path)]
+        {
+            changed.extend((new.1 != old.1).then_some(new.0));
+            new.clone_from(old);
+        }
+        for (new, old) in [
+            (&mut self.verify_incoming, running.verify_incoming),
+            (&mut self.verify_outgoing, running.verify_outgoing),
+            (&mut self.verify_server_hostname, running.verify_server_hostname),
+        ] {
+            changed.extend(new.xor(old));
+            *new = old;
+        }
+        changed
+    }
+
     pub(crate) fn tls13_only(&self) -> bool {
         TLS13.contains(&self.min_version.1.as_str())
     }

@@ -72,4 +72,6 @@ pub(crate) enum Warning {
     IgnoredInService { key: &'static str, reason: &'static str },
     #[error("{key} has changed, but takes effect only after a restart")]
     NeedsRestart { key: &'static str },
+    #[error("{key} has changed, but takes effect only after `consul reload` or SIGHUP")]
+    NeedsReload { key: &'static str },
 }

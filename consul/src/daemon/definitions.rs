@@ -2,24 +2,20 @@
 
 use std::path::Path;
 
-use uwasa_agent::log::parse_level;
 use uwasa_consul_core::local::{EditError, Local};
 use uwasa_core::time::Instant;
 
 use super::DaemonError;
-use super::watches::Watches;
-use crate::agent::RunningAgent;
-use crate::config::{Config, Definitions, InvalidDefinition, load};
+use crate::config::{Config, Definitions, InvalidDefinition};
 use crate::storage::local_state::LocalStateDir;
 use crate::storage::{takeover, traces};
-use crate::watch;
 use crate::{clock, rng};
 
 /// The definitions of the files.
 ///
 /// # Errors
 /// The first definition that is not valid.
-fn definitions(config: &Config) -> Result<Definitions, DaemonError> {
+pub(super) fn definitions(config: &Config) -> Result<Definitions, DaemonError> {
     let definitions = config.definitions().map_err(|invalid| match invalid {
         InvalidDefinition::Service { name, why } => DaemonError::Service { name, why },
         InvalidDefinition::Check { id, why } => DaemonError::Check { id, why },
@@ -29,7 +25,7 @@ fn definitions(config: &Config) -> Result<Definitions, DaemonError> {
 }
 
 /// Replaces the earlier definitions, all or none.
-fn replace(
+pub(super) fn replace(
     local: &mut Local,
     new: Definitions,
     keep_requests: bool,
@@ -70,52 +66,4 @@ pub(super) fn restore(config: &Config) -> Result<(Local, Option<LocalStateDir>),
     }
     local.begin();
     Ok((local, dir))
-}
-
-/// Reloads services, checks, node metadata, watches, ACL tokens, TLS, DNS options, rate limits and the log level.
-///
-/// # Errors
-/// The configuration is invalid; nothing was changed.
-pub(super) async fn reload(
-    agent: &std::sync::Arc<RunningAgent>,
-    words: &[String],
-    watches: &mut Watches,
-) -> Result<(), DaemonError> {
-    let (words, tls) = (words.to_vec(), agent.tls.settings());
-    // File I/O must not block the runtime.
-    let read = tokio::task::spawn_blocking(move || {
-        let config = load(&words)?.config;
-        let tls = tls.reload(&config)?;
-        let dns = crate::dns::Options::read(&config)?;
-        Ok::<_, DaemonError>((config, tls, dns))
-    });
-    let (config, tls, dns) = read.await??;
-    let definitions = definitions(&config)?;
-    let followed = watch::definition::read(config.watch_definitions())?;
-    // Without a data directory, a reload forgets what requests have registered.
-    agent.with_local(|local, now| replace(local, definitions, agent.persistence.is_some(), now))?;
-    agent.driver.with(|agent, now| agent.set_node_meta(config.agent.node_meta.clone(), now));
-    let (tokens, driver, configured) =
-        (agent.tokens.clone(), agent.driver.clone(), config.acl.settings.tokens.clone());
-    let log = tracing::dispatcher::get_default(Clone::clone);
-    let reload = move || tokens.reload(&driver, configured);
-    tokio::task::spawn_blocking(move || tracing::dispatcher::with_default(&log, reload)).await?;
-    agent.driver.with(|agent, _| agent.set_rate_limits(config.limits.rates()));
-    agent.tls.replace(&tls)?;
-    if let Some(running) = agent.dns.get() {
-        running.reload(dns);
-    }
-    watches.follow(agent, followed);
-    if let Some(level) = parse_level(crate::logging::level(&config)) {
-        agent.log.set_level(level);
-    }
-    if let Some(file) = &agent.log_file {
-        file.reopen();
-    }
-    agent.flush().await;
-    for note in agent.config.reload_notes(&config) {
-        tracing::warn!(target: "agent", "{note}");
-    }
-    tracing::info!(target: "agent", "configuration reloaded");
-    Ok(())
 }

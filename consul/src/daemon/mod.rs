@@ -3,8 +3,10 @@
 mod banner;
 mod definitions;
 mod error;
+mod file_changes;
 mod join;
 mod pid_file;
+mod reload;
 mod rpc_handler;
 mod seeds;
 mod signals;
@@ -44,10 +46,11 @@ use crate::tls::{self, Tls};
 use crate::watch::definition::{self, WatchDefinition};
 use crate::{backup, clock, connections, console, dns, exec, http, rng, rpc};
 use error::DaemonError;
+use file_changes::FileChanges;
 use pid_file::PidFile;
+use reload::Reloader;
 use rpc_handler::RpcHandler;
 use signals::Signals;
-use watches::Watches;
 
 /// Only the owner can read the node id file.
 const MODE: u32 = 0o600;
@@ -56,12 +59,14 @@ const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs `consul agent` with these arguments until it shuts down. `usage_error` reports an invalid flag.
 pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) -> ExitCode {
+    let config_hash = file_changes::config_hash(words);
     let Loaded { config, warnings } = match load(words) {
         Ok(loaded) => loaded,
         Err(LoadError::Flags(error)) => return usage_error(&error.to_string()),
         Err(LoadError::Problem(problem)) => return console::fail(&format!("==> {problem}")),
     };
     warnings.iter().for_each(console::warn);
+    let changes = config.agent.auto_reload.then(|| FileChanges::new(words, config_hash, &config));
     let lock =
         (!config.data_dir.is_empty()).then(|| DataDirLock::acquire(Path::new(&config.data_dir)));
     // Held until the process ends: threads that write may outlive this function.
@@ -78,10 +83,12 @@ pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) 
         Ok(runtime) => runtime,
         Err(error) => return console::fail(&format!("==> the runtime cannot start: {error}")),
     };
+    console::say("==> Starting Consul agent...");
     let (dispatch, log, queues) =
         (output.dispatch.clone(), output.log.clone(), output.queues.clone());
-    let code =
-        dispatcher::with_default(&dispatch, || runtime.block_on(run_agent(words, config, output)));
+    let code = dispatcher::with_default(&dispatch, || {
+        runtime.block_on(run_agent(words, config, changes, output))
+    });
     // Running checks must not delay the exit.
     runtime.shutdown_background();
     // A start that fails has logged things too, such as files that it has set aside.
@@ -93,9 +100,9 @@ pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) 
 async fn run_agent(
     words: &[String],
     config: Config,
+    changes: Option<FileChanges>,
     output: Output,
 ) -> Result<ExitCode, DaemonError> {
-    console::say("==> Starting Consul agent...");
     let telemetry = crate::telemetry::start(&config)?;
     uwasa_agent::daemon::watch_early(telemetry.clone()).map_err(DaemonError::Signals)?;
     let followed = definition::read(config.watch_definitions())?;
@@ -156,7 +163,7 @@ async fn run_agent(
         _ = terminate.recv() => settings.leave_on_terminate.unwrap_or(!is_server),
         () = agent.shutdown.notified() => true,
         () = agent.driver.stranded() => return shut_down(&agent, &http, true).await.and(Err(DaemonError::Stranded)),
-        error = join_and_serve(&agent, words, followed, flight, hangup, asked) => return Err(error),
+        error = join_and_serve(&agent, words, changes, followed, flight, hangup, asked) => return Err(error),
     };
     shut_down(&agent, &http, graceful).await
 }
@@ -217,6 +224,7 @@ fn keep_alive(agent: &Arc<RunningAgent>) {
 async fn join_and_serve(
     agent: &Arc<RunningAgent>,
     words: &[String],
+    changes: Option<FileChanges>,
     followed: Vec<WatchDefinition>,
     flight: Option<FlightGuard>,
     hangup: &mut Listener,
@@ -228,39 +236,30 @@ async fn join_and_serve(
         return error;
     }
     flight.into_iter().for_each(FlightGuard::keep);
-    let mut watches = Watches::default();
-    watches.follow(agent, followed);
+    let mut reloader = Reloader::new(agent, words, changes);
+    reloader.watches.follow(agent, followed);
     keep_alive(agent);
     service::ready();
     loop {
-        tokio::select! {
+        let done = tokio::select! {
             Some(error) = failed.recv() => return error,
             () = agent.gossip.lan.gossip_stopped() => {
                 return DaemonError::NameConflict(agent.config.node.clone());
             }
-            _ = hangup.recv() => {
-                if let Err(error) = reload(agent, words, &mut watches).await {
-                    tracing::error!(target: "agent", "nothing was reloaded: {error}");
-                }
+            _ = hangup.recv() => reloader.reload().await,
+            () = tokio::time::sleep(file_changes::POLL_INTERVAL), if agent.config.agent.auto_reload => {
+                reloader.reload_if_changed().await
             }
             Some(reply) = asked.recv() => {
                 // The caller may have gone.
-                let _ = reply.send(reload(agent, words, &mut watches).await.map_err(Into::into));
+                let _ = reply.send(reloader.reload().await.map_err(Into::into));
+                continue;
             }
+        };
+        if let Err(error) = done {
+            tracing::error!(target: "agent", "nothing was reloaded: {error}");
         }
     }
-}
-
-/// Reloads the configuration, and notifies the service manager.
-async fn reload(
-    agent: &Arc<RunningAgent>,
-    words: &[String],
-    watches: &mut Watches,
-) -> Result<(), DaemonError> {
-    service::reloading();
-    let done = definitions::reload(agent, words, watches).await;
-    service::ready();
-    done
 }
 
 /// Shuts the agent down; if `graceful`, it leaves the cluster first.

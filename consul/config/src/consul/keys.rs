@@ -35,6 +35,7 @@ keys! {
         "leave_on_terminate", Switch, Start => leave_on_terminate: Option<bool>;
         "skip_leave_on_interrupt", Switch, Start => skip_leave_on_interrupt: Option<bool>;
         "disable_remote_exec", On, Start => disable_remote_exec: bool;
+        "auto_reload_config", Switch, Start, flag "auto-reload-config" @ 61 => auto_reload: bool;
     }
 
     /// The timing of elections, and of requests that wait for one.
@@ -88,8 +89,7 @@ keys! {
         "enable_debug", Switch, Ignored("there are no profiling endpoints");
         "read_replica", Switch, Ignored("this server becomes a voter like any other"), flag "read-replica" @ 60;
         "server_rejoin_age_max", Duration, Ignored("a server may rejoin however long it was away");
-        "auto_reload_config", Switch, Ignored("files are not watched; run consul reload after a change"), flag "auto-reload-config" @ 61;
-        "auto_reload_config_coalesce_interval", Duration, Ignored("files are not watched; run consul reload after a change");
+        "auto_reload_config_coalesce_interval", Duration, Ignored("files are reloaded once they have been unchanged for 2s");
         "experiments", List, Ignored("there are no experimental features");
         "feature_gates", Block, Ignored("there are no experimental features");
         "locality", Block, NO_MESH;

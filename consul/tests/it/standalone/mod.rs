@@ -2,6 +2,7 @@
 
 mod access;
 mod api;
+mod auto_reload;
 mod backup;
 mod checks;
 mod cli;

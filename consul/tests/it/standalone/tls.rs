@@ -108,7 +108,7 @@ fn connect(
 }
 
 /// Returns the status line of the response, or an empty string if there is none.
-fn ask(agent: &Agent, dir: &Path, sends_certificate: bool, request: &str) -> String {
+pub(super) fn ask(agent: &Agent, dir: &Path, sends_certificate: bool, request: &str) -> String {
     let mut stream = connect(agent, dir, sends_certificate);
     let request = format!("{request}\r\nHost: a\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
     let mut heard = Vec::new();

@@ -84,6 +84,7 @@ const MEANINGS: [(Meaning, &[&str]); 22] = [
         &[
             "data_dir",
             "pid_file",
+            "auto_reload_config",
             "disable_keyring_file",
             "flight_recorder",
             "flight_recorder_size",

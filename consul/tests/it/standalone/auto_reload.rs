@@ -1,0 +1,107 @@
+//! `auto_reload_config`: changed files take effect without a command.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use uwasa_testkit::wait::wait_for;
+
+use super::tls::{ask, by_https};
+use crate::support::agent::Agent;
+use crate::support::authority::{Authority, SERVER};
+
+fn wait_for_log(agent: &Agent, text: &str) {
+    wait_for(text, || agent.log().contains(text).then_some(()));
+}
+
+fn wait_for_services(agent: &Agent, names: &[&str]) {
+    wait_for("the services of the files", || {
+        agent.get("/v1/agent/services").as_object()?.keys().eq(names).then_some(())
+    });
+}
+
+fn write_service(path: &Path, name: &str) {
+    fs::write(path, json!({"service": {"name": name}}).to_string()).unwrap();
+}
+
+/// Starts an agent with the flag, and with the directory `etc`, which `prepare` fills.
+fn with_directory(prepare: impl FnOnce(&Path)) -> Agent {
+    let mut agent = Agent::new(&json!({}), true);
+    fs::create_dir(agent.dir.path().join("etc")).unwrap();
+    prepare(&agent.dir.path().join("etc"));
+    agent.save();
+    let words = ["-dev", "-auto-reload-config", "-config-file=agent.json", "-config-dir=etc"];
+    agent.start_with_words(&words.map(str::to_owned)).ready();
+    agent
+}
+
+/// Whether the agent's HTTPS certificate is from the CA in `dir`, and it accepts a caller with or without the certificate there.
+fn answers(agent: &Agent, dir: &Path, sends_certificate: bool) -> bool {
+    ask(agent, dir, sends_certificate, "GET /v1/status/leader HTTP/1.1") == "HTTP/1.1 200 OK"
+}
+
+#[test]
+fn a_swapped_link_and_a_removed_file_take_effect_after_two_quiet_seconds() {
+    let agent = with_directory(|etc| {
+        for name in ["old", "new"] {
+            fs::create_dir(etc.join(name)).unwrap();
+            write_service(&etc.join(name).join("service.json"), name);
+        }
+        symlink("old", etc.join("..data")).unwrap();
+        symlink("..data/service.json", etc.join("service.json")).unwrap();
+        write_service(&etc.join("removed.json"), "removed");
+    });
+    let (etc, began) = (agent.dir.path().join("etc"), Instant::now());
+    symlink("new", etc.join("..next")).unwrap();
+    fs::rename(etc.join("..next"), etc.join("..data")).unwrap();
+    wait_for_services(&agent, &["new", "removed"]);
+    assert!(began.elapsed() >= Duration::from_secs(2));
+    fs::remove_file(etc.join("removed.json")).unwrap();
+    wait_for_services(&agent, &["new"]);
+}
+
+#[test]
+fn a_broken_file_changes_nothing_and_is_logged_once() {
+    let agent = with_directory(|etc| write_service(&etc.join("a.json"), "a"));
+    let added = agent.dir.path().join("etc/b.json");
+    fs::write(&added, "{").unwrap();
+    wait_for_log(&agent, "nothing was reloaded");
+    wait_for_services(&agent, &["a"]);
+    // A repetition would come with the next look at the files.
+    std::thread::sleep(Duration::from_secs(1));
+    write_service(&added, "b");
+    wait_for_services(&agent, &["a", "b"]);
+    assert_eq!(agent.log().matches("nothing was reloaded").count(), 1, "{}", agent.log());
+}
+
+#[test]
+fn a_certificate_at_a_new_path_loads_only_when_its_key_has_arrived() {
+    let mut agent = by_https(&Authority::new("old"), &json!({"auto_reload_config": true}));
+    let (dir, renewed) = (agent.dir.path().to_owned(), tempfile::tempdir().unwrap());
+    Authority::new("new").issue(renewed.path(), &[SERVER], 2100);
+    fs::copy(renewed.path().join("cert.pem"), dir.join("cert.pem")).unwrap();
+    fs::copy(dir.join("key.pem"), dir.join("next.pem")).unwrap();
+    agent.config["key_file"] = json!("next.pem");
+    agent.save();
+    wait_for_log(&agent, "next.pem is not that of the certificate");
+    assert!(answers(&agent, &dir, false));
+    fs::copy(renewed.path().join("key.pem"), dir.join("next.pem")).unwrap();
+    wait_for("the new certificate", || answers(&agent, renewed.path(), false).then_some(()));
+}
+
+#[test]
+fn only_an_operators_reload_switches_verification_off() {
+    let config = json!({"auto_reload_config": true, "verify_incoming_https": true});
+    let mut agent = by_https(&Authority::new("ours"), &config);
+    agent.config["verify_incoming_https"] = Value::Null;
+    agent.config["service"] = json!({"name": "web"});
+    agent.save();
+    wait_for_log(&agent, "verify_incoming_https has changed, but takes effect only after `consul");
+    wait_for_services(&agent, &["web"]);
+    let dir = agent.dir.path();
+    assert!(answers(&agent, dir, true) && !answers(&agent, dir, false));
+    assert_eq!(agent.put("/v1/agent/reload", &Value::Null).status, 200);
+    assert!(answers(&agent, dir, false));
+}
