@@ -13,7 +13,7 @@ use uwasa_agent::file::sync;
 use uwasa_agent::go::errors::os_text;
 
 use super::SnapshotAgentError;
-use super::lineage::{Exemption, Lineage};
+use super::lineage::{self, Exemption};
 use super::schedule::{self, file_name, id_of};
 use crate::backup::archive::{self, ArchiveError, HEAD_BYTES};
 use crate::cli::snapshot;
@@ -133,13 +133,15 @@ impl Directory {
 
     /// Prunes among `ids`, now that the backup `newest` with this `meta.json` is stored.
     fn prune(&self, mut ids: Vec<u64>, newest: u64, meta: &Value, retain: usize) {
-        let (mut lineage, mut exempt) = (Lineage::new(meta), BTreeMap::new());
-        if !lineage.is_identified() {
+        let mut exempt = BTreeMap::new();
+        if !lineage::is_identified(meta) {
             exempt.insert(Exemption::Unidentified, 1_usize);
         }
         ids.sort_unstable_by_key(|id| Reverse(*id));
-        ids.retain(|id| {
-            let Some(why) = lineage.exemption(self.meta(*id).as_ref()) else { return true };
+        let older = Vec::from_iter(ids.iter().map(|id| self.meta(*id)));
+        let mut exemptions = lineage::exemptions(meta, &older).into_iter();
+        ids.retain(|_| {
+            let Some(why) = exemptions.next().flatten() else { return true };
             *exempt.entry(why).or_default() += 1;
             false
         });

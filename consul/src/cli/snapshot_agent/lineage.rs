@@ -13,6 +13,8 @@ pub(super) enum Exemption {
     /// Nothing tells the cluster of such a backup from an empty one that has replaced it.
     Unidentified,
     OtherCluster,
+    /// Consul's servers have lost their data since, but not their node IDs.
+    Emptied,
     /// The new backup comes from a server that lags, or from a cluster that was rolled back or emptied.
     NewerState,
 }
@@ -25,6 +27,9 @@ impl Exemption {
                 "Snapshots that name neither a cluster ID nor the node IDs of their servers are never pruned"
             }
             Self::OtherCluster => "Snapshots of another cluster are never pruned",
+            Self::Emptied => {
+                "Snapshots from before the cluster lost its data, and the first one after that, are never pruned"
+            }
             Self::NewerState => {
                 "Snapshots with a higher index or term than the new one are not pruned"
             }
@@ -54,39 +59,49 @@ impl Identity {
     }
 }
 
-/// The cluster of a new backup, as far as the backups that were compared with it show it.
-pub(super) struct Lineage<'a> {
-    newest: &'a Value,
-    identity: Option<Identity>,
+/// Whether a backup names its cluster. Otherwise no later one replaces it.
+pub(super) fn is_identified(meta: &Value) -> bool {
+    Identity::of(meta).is_some()
 }
 
-impl<'a> Lineage<'a> {
-    pub(super) fn new(newest: &'a Value) -> Self {
-        Self { newest, identity: Identity::of(newest) }
-    }
+/// The exemption of each older file, if it has one. `older` has the newest first, and `None` for a file that cannot be read.
+pub(super) fn exemptions(newest: &Value, older: &[Option<Value>]) -> Vec<Option<Exemption>> {
+    let mut own = Identity::of(newest);
+    let mut found = Vec::from_iter(older.iter().map(|old| of_cluster(old.as_ref(), &mut own)));
+    let of_own = older.iter().enumerate().filter(|(at, _)| found[*at].is_none());
+    let of_own = Vec::from_iter(of_own.filter_map(|(at, old)| Some((at, old.as_ref()?))));
 
-    pub(super) const fn is_identified(&self) -> bool {
-        self.identity.is_some()
-    }
-
-    /// Compares an older file with the new backup. Pass the files from the newest to the oldest.
-    ///
-    /// A backup of Consul is of this cluster if at least half of its servers appear in the cluster's later backups. So a cluster
-    /// whose servers are replaced one by one stays the same, whereas one that has lost its quorum and was rebuilt does not.
-    pub(super) fn exemption(&mut self, old: Option<&Value>) -> Option<Exemption> {
-        let Some(old) = old else { return Some(Exemption::Unreadable) };
-        match (Identity::of(old), &mut self.identity) {
-            (None, _) => return Some(Exemption::Unidentified),
-            (Some(Identity::Servers(ids)), Some(Identity::Servers(known)))
-                if 2 * ids.intersection(known).count() >= ids.len() =>
-            {
-                known.extend(ids);
-            }
-            (identity, own) if identity == *own => {}
-            _ => return Some(Exemption::OtherCluster),
+    let index = |meta: &Value| meta["Index"].as_u64().unwrap_or(0);
+    let later = [newest].into_iter().chain(of_own.iter().map(|(_, meta)| *meta));
+    // A server that lags is not that far behind. The first backup after the fall stays too, or the next run would see no fall.
+    let fall = later.zip(&of_own).position(|(later, (_, old))| index(later) < index(old) / 2);
+    let emptied = fall.filter(|_| matches!(own, Some(Identity::Servers(_))));
+    for (position, (at, old)) in of_own.into_iter().enumerate() {
+        let is_higher = |field: &str| old[field].as_u64() > newest[field].as_u64();
+        if emptied.is_some_and(|fall| position + 1 >= fall) {
+            found[at] = Some(Exemption::Emptied);
+        } else if is_higher("Index") || is_higher("Term") {
+            found[at] = Some(Exemption::NewerState);
         }
-        let is_higher = |field: &str| old[field].as_u64() > self.newest[field].as_u64();
-        (is_higher("Index") || is_higher("Term")).then_some(Exemption::NewerState)
+    }
+    found
+}
+
+/// The exemption of a file that is not of the cluster `own`.
+///
+/// A backup of Consul is of that cluster if at least half of its servers appear in the cluster's later backups, and then adds its
+/// servers to `own`. So a cluster whose servers are replaced one by one stays the same, whereas one that was rebuilt does not.
+fn of_cluster(old: Option<&Value>, own: &mut Option<Identity>) -> Option<Exemption> {
+    let Some(old) = old else { return Some(Exemption::Unreadable) };
+    match (Identity::of(old), own) {
+        (None, _) => Some(Exemption::Unidentified),
+        (Some(Identity::Servers(ids)), Some(Identity::Servers(known)))
+            if 2 * ids.intersection(known).count() >= ids.len() =>
+        {
+            known.extend(ids);
+            None
+        }
+        (identity, own) => (identity != *own).then_some(Exemption::OtherCluster),
     }
 }
 
@@ -94,7 +109,7 @@ impl<'a> Lineage<'a> {
 mod tests {
     use serde_json::json;
 
-    use super::Exemption::{NewerState, OtherCluster, Unidentified};
+    use super::Exemption::{Emptied, NewerState, OtherCluster, Unidentified};
     use super::*;
 
     /// The `meta.json` of Consul's servers, each of which is a letter.
@@ -105,7 +120,7 @@ mod tests {
     }
 
     fn exemption(new: &Value, old: &Value) -> Option<Exemption> {
-        Lineage::new(new).exemption(Some(old))
+        exemptions(new, &[Some(old.clone())])[0]
     }
 
     #[test]
@@ -115,7 +130,8 @@ mod tests {
             (consul("abc", 5, 100), None),
             (consul("xyz", 9, 900), Some(OtherCluster)),
             (consul("ayz", 9, 900), Some(OtherCluster)),
-            (consul("abc", 9, 20), Some(NewerState)),
+            (consul("abc", 9, 20), Some(Emptied)),
+            (consul("abc", 9, 90), Some(NewerState)),
             (consul("abc", 2, 900), Some(NewerState)),
         ] {
             assert_eq!(exemption(&new, &old), expected, "{new}");
@@ -124,11 +140,16 @@ mod tests {
 
     #[test]
     fn consuls_servers_stay_one_cluster_while_they_are_replaced_one_by_one() {
-        let newest = consul("def", 9, 900);
-        let mut lineage = Lineage::new(&newest);
-        let older = ["cde", "xyz", "bcd", "abc", "a"];
-        let found = older.map(|servers| lineage.exemption(Some(&consul(servers, 5, 100))));
+        let older = ["cde", "xyz", "bcd", "abc", "a"].map(|it| Some(consul(it, 5, 100)));
+        let found = exemptions(&consul("def", 9, 900), &older);
         assert_eq!(found, [None, Some(OtherCluster), None, None, None]);
+    }
+
+    #[test]
+    fn emptied_servers_that_keep_their_node_ids_prune_no_earlier_backup_when_they_catch_up() {
+        let older = [50, 33, 7, 38, 28].map(|index| Some(consul("a", 2, index)));
+        let found = exemptions(&consul("a", 2, 70), &older);
+        assert_eq!(found, [None, None, Some(Emptied), Some(Emptied), Some(Emptied)]);
     }
 
     #[test]
