@@ -228,7 +228,7 @@ pub enum BackupCall {
 pub enum RpcResponse {
     /// The reply to a typed request.
     Api(api::Reply),
-    /// The response to a raw request.
+    /// An error of a backup, as its HTTP response.
     Http {
         /// Its status.
         status: u16,

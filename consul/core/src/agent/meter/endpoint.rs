@@ -72,7 +72,6 @@ impl Endpoint {
             RpcRequest::Apply(_) | RpcRequest::Sync(..) | RpcRequest::Nodes(_) => Self::AntiEntropy,
             RpcRequest::Dns(_) => Self::Dns,
             RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) => Self::Snapshot,
-            // A raw request is parsed before it is counted.
             RpcRequest::Datacenters => Self::Status,
             RpcRequest::Gossip(_) => Self::Operator,
             RpcRequest::Resolve(_) => Self::Token,

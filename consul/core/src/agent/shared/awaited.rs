@@ -24,10 +24,10 @@ const FILE: &str = "server/consul-servers.json";
 const NAMES_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 255;
 
-/// The servers of Consul that a client's gossip lists, as a text for its refusal.
-pub(in crate::agent) fn former_servers(peer: &Hello) -> Option<Box<str>> {
-    let names = peer.named_consul_servers.iter().take(NAMES_MAX).map(String::as_str);
-    peer.lists_consul_servers.then(|| Vec::from_iter(names).join(", ").into())
+/// The servers of Consul that a client's gossip lists.
+pub(in crate::agent) fn former_servers(peer: &Hello) -> Option<Box<[String]>> {
+    let names = peer.named_consul_servers.iter().take(NAMES_MAX).cloned();
+    peer.lists_consul_servers.then(|| names.collect())
 }
 
 #[derive(Default)]
@@ -121,8 +121,9 @@ impl Shared {
                 self.awaited.add(name, *is_released);
             }
         }
-        // A client of 0.2.0 also names the servers that it only remembers.
-        if !self.may_await() || peer.id == 0 && !peer.lists_consul_servers {
+        // Another server may have met the client while the cluster was empty. A client of 0.2.0 also names the servers that it only
+        // remembers.
+        if peer.id == 0 && !(peer.lists_consul_servers && self.may_await()) {
             return;
         }
         for name in peer.named_consul_servers.iter().filter(|it| it.len() <= NAME_BYTES_MAX) {
@@ -135,12 +136,12 @@ impl Shared {
     /// The refusal for the client on this link, if its gossip lists servers of Consul whose data it would miss here.
     pub(in crate::agent) fn refusal_of_client(&mut self, link: LinkId) -> Option<ClusterError> {
         let former = &mut self.links.accepted.get_mut(&link)?.former_servers;
-        former.take_if(|_| {
-            self.awaited.named.is_empty()
+        former.take_if(|names| {
+            !names.iter().any(|name| self.awaited.named.contains(name))
                 || self.awaited.has_release()
                 || self.view.store.restored_at().is_some()
         });
-        former.as_deref().map(|names| ClusterError::ComesFromConsul(names.to_owned()))
+        former.as_deref().map(|names| ClusterError::ComesFromConsul(names.join(", ")))
     }
 
     /// An operator has pruned the member of this name. Returns whether it is a server of Consul that was not released yet.

@@ -83,7 +83,7 @@ pub(in crate::agent) struct Caller {
     /// Its followed subscriptions that were answered since its last ping.
     pub(in crate::agent) answered: Vec<u64>,
     /// The servers of Consul that a client's gossip lists, until this server has agreed to serve that client.
-    pub(in crate::agent) former_servers: Option<Box<str>>,
+    pub(in crate::agent) former_servers: Option<Box<[String]>>,
 }
 
 #[derive(Default)]

@@ -162,6 +162,20 @@ fn a_cluster_that_is_in_use_serves_a_client_that_lists_consuls_servers() {
 }
 
 #[test]
+fn a_server_with_keys_refuses_the_clients_that_another_server_has_met_while_the_cluster_was_empty()
+{
+    for (name, is_refused) in [("a", true), ("other", false)] {
+        let mut net = new_server();
+        net.ok(PRIMARY, ROOT, "kv/stray", &json!(1));
+        let (own, now) = (net.agent(PRIMARY).hello().clone(), net.now);
+        let peer = Hello { id: 9, named_consul_servers: [name.to_owned()].into(), ..own.clone() };
+        net.agent(PRIMARY).accept(&own, peer, now);
+        start_client_of_consul(&mut net);
+        assert_eq!(waits(&mut net, CLIENT), is_refused, "{name}");
+    }
+}
+
+#[test]
 fn a_cluster_that_holds_anything_is_not_stopped_by_consuls_servers_in_its_gossip() {
     for (path, body) in [
         ("agent/service/register", json!({"Name": "web"})),
