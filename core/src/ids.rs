@@ -94,6 +94,32 @@ pub struct ProfileId(pub u32);
 pub struct Vsn(pub [u8; 6]);
 
 impl Vsn {
+    /// The lowest version of Serf's protocol that Serf's and Consul's agents announce.
+    pub(crate) const DELEGATE_MIN: u8 = 2;
+    /// What a member with `eager_gossip` announces instead, so that others can tell it from those agents. No peer derives a feature
+    /// from the lowest version, and no later release of Serf will lower its own.
+    const DELEGATE_MIN_MARKED: u8 = 1;
+
+    /// The same versions with the mark of a member that has `eager_gossip`.
+    pub(crate) const fn with_mark(mut self) -> Self {
+        self.0[3] = Self::DELEGATE_MIN_MARKED;
+        self
+    }
+
+    pub(crate) const fn has_mark(self) -> bool {
+        self.delegate_min() == Self::DELEGATE_MIN_MARKED
+    }
+
+    /// The versions that the member really understands. On the wire, a member with `eager_gossip` marks itself by announcing 1 as
+    /// its lowest delegate protocol.
+    #[must_use]
+    pub const fn without_mark(mut self) -> Self {
+        if self.has_mark() {
+            self.0[3] = Self::DELEGATE_MIN;
+        }
+        self
+    }
+
     /// Lowest memberlist protocol understood.
     #[must_use]
     pub const fn protocol_min(self) -> u8 {

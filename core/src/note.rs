@@ -192,6 +192,8 @@ pub enum Note {
         /// The number of their Lamport times.
         count: u64,
     },
+    /// A user event does not run, because it seems to be from before this node's time. A join with replay runs it.
+    EventWithheld,
     /// A missed user event does not run, because a newer coalescable one of its name has arrived first.
     EventSuperseded {
         /// Its name.

@@ -316,10 +316,11 @@ impl Options {
         }
     }
 
-    /// The six version bytes this node announces.
+    /// The six version bytes of this node, [without its mark](Vsn::without_mark).
     #[must_use]
     pub fn vsn(&self) -> Vsn {
-        Vsn([1, PROTOCOL_VERSION_MAX, self.protocol_version, 2, 5, self.serf_protocol_version])
+        let (current, delegate) = (self.protocol_version, self.serf_protocol_version);
+        Vsn([1, PROTOCOL_VERSION_MAX, current, Vsn::DELEGATE_MIN, 5, delegate])
     }
 
     /// Whether this planted bug is in effect; never without the feature `mutants`.

@@ -9,8 +9,13 @@
 //!
 //! One late round is pending at a time, so a message can wait for the next one. A leave, forced leave or change of tags whose command
 //! waits for the transmit limit is not held back at its origin.
+//!
+//! Beside Serf's agents there is no late round ([`Swim::may_prolong_gossip`](crate::swim::Swim::may_prolong_gossip)), and the last
+//! transmissions leave with the ordinary rounds. From ten members on it would come just after their handlers of a coalesced event, so
+//! an agent that its handler has restarted would run the event again.
 
 use super::{Node, Turn};
+use crate::config::Config;
 use crate::math::retransmit_limit;
 use crate::serf::outgoing::{KINDS, Outgoing};
 use crate::time::duration_nanos;
@@ -22,19 +27,19 @@ const LATE_DIVISOR: u32 = 4;
 impl Node {
     /// How many of `limit` transmissions are late ones.
     pub(super) fn late_transmissions(&self, limit: u32) -> u32 {
-        if self.has_late_rounds() { self.config.gossip_nodes.min(limit / LATE_DIVISOR) } else { 0 }
+        if self.swim.may_prolong_gossip(&self.config) {
+            last_transmissions(limit, &self.config)
+        } else {
+            0
+        }
     }
 
-    fn has_late_rounds(&self) -> bool {
-        let config = &self.config;
-        config.rules().eager_gossip && config.gossip_nodes > 0 && !config.gossip_interval.is_zero()
-    }
-
-    /// A member has joined, perhaps after a restart. Go's agent would take the late round's queries, and those repeated under loss, for new ones.
+    /// A member has joined, perhaps after a restart. Unless it knows which queries are old, it would take their last transmissions, and
+    /// their repeats under loss, for new queries.
     pub(super) fn drop_late_queries(&mut self) {
         if self.config.rules().skip_old_queries && self.serf.outgoing.len(QueueKind::Query) > 0 {
             let limit = Outgoing::transmit_limit(&self.swim, &self.config);
-            let late = self.late_transmissions(limit);
+            let late = last_transmissions(limit, &self.config);
             if late > 0 {
                 self.serf.outgoing.drop_queries_sent(limit - late);
             }
@@ -51,10 +56,15 @@ impl Node {
 
     /// Ends an input after which something is queued: plans the late round, and sleeps until then if nothing else can be sent.
     pub(super) fn plan_late_round(&mut self, turn: &mut Turn<'_>) {
-        if !self.has_late_rounds() {
+        if !has_eager_rounds(&self.config) {
             return;
         }
         self.ripen_broadcasts();
+        if !self.swim.may_prolong_gossip(&self.config) {
+            // The node may have fallen asleep before it learned of an agent of Serf.
+            let (swim, mut cx) = self.swim(turn);
+            return swim.sleep_until_late_round(false, &mut cx);
+        }
         if !self.swim.has_late_round() {
             let facts = self.swim.facts_mut().close_batch();
             if self.serf.outgoing.queues_mut().fold(facts, |any, queue| queue.close_batch() | any) {
@@ -76,4 +86,13 @@ impl Node {
         let (swim, mut cx) = self.swim(turn);
         swim.sleep_until_late_round(!has_sendable, &mut cx);
     }
+}
+
+fn has_eager_rounds(config: &Config) -> bool {
+    config.rules().eager_gossip && config.gossip_nodes > 0 && !config.gossip_interval.is_zero()
+}
+
+/// How many of `limit` transmissions would be late ones if all members allowed a late round.
+fn last_transmissions(limit: u32, config: &Config) -> u32 {
+    if has_eager_rounds(config) { config.gossip_nodes.min(limit / LATE_DIVISOR) } else { 0 }
 }

@@ -5,6 +5,7 @@ use crate::layer::{Send, SwimCx};
 use crate::math::retransmit_limit;
 use crate::pool::NodeId;
 use crate::queue::{BroadcastQueue, Take, Taken};
+use crate::swim::table::VsnCount;
 use crate::swim::{MemberTable, PackedFact, Swim};
 use crate::time::{Instant, duration_nanos, next_tick};
 use crate::timers::TimerKind;
@@ -77,6 +78,15 @@ impl Swim {
             return u32::MAX;
         }
         retransmit_limit(config.retransmit_mult, self.table.len())
+    }
+
+    /// Whether a message may stay in this node's gossip for longer than in Serf's: for the late round, or for its repeats under loss.
+    ///
+    /// An agent of Serf that restarts without a snapshot runs every event that gossip still brings. So all members in the table must
+    /// have the same mark as this node, including the dead and those that have left, because they may be restarting.
+    pub(crate) fn may_prolong_gossip(&self, config: &Config) -> bool {
+        let is_alike = |pair: &[VsnCount; 2]| pair[0].vsn.has_mark() == pair[1].vsn.has_mark();
+        config.rules().eager_gossip && self.table.versions().array_windows().all(is_alike)
     }
 
     /// Hands out facts that fit.

@@ -30,7 +30,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::config::{Config, Identity, TimerPhase};
+use crate::config::{Config, Identity, StateRules, TimerPhase};
 use crate::idmap::IdMap;
 use crate::layer::{Name, SwimCx};
 use crate::paged::{IdSet, PagedMap};
@@ -99,7 +99,7 @@ impl Swim {
         let id = cx.pool.intern(&me.name);
         let mut swim = Self::empty(id, me.bind_port, MemberTable::default(), cx);
         swim.incarnation = 1;
-        swim.on_own_alive(profile_of(id, me, cx.config), cx);
+        swim.on_own_alive(profile_of(id, me, cx.config, cx.config.rules()), cx);
         swim
     }
 
@@ -406,7 +406,8 @@ impl WarmView {
         let mut rng = Rng::from_seed([0; 32]);
         for identity in members {
             let node = pool.intern(&identity.name);
-            let profile = pool.intern_profile(profile_of(node, identity, config));
+            let rules = config.rules_of(&identity.name);
+            let profile = pool.intern_profile(profile_of(node, identity, config, &rules));
             let member = Member { profile, incarnation: 1, state: MemberState::Alive };
             table.insert(node, member, Instant::ZERO, pool, &mut rng);
             table.set_record(node, MemberStatus::Alive, 0);
@@ -416,12 +417,12 @@ impl WarmView {
     }
 }
 
-fn profile_of(node: NodeId, identity: &Identity, config: &Config) -> Profile {
+fn profile_of(node: NodeId, identity: &Identity, config: &Config, rules: &StateRules) -> Profile {
     Profile {
         node,
         addr: WireAddr::from(identity.addr),
         port: identity.port,
-        vsn: config.vsn(),
+        vsn: if rules.eager_gossip { config.vsn().with_mark() } else { config.vsn() },
         meta: identity.meta.clone(),
     }
 }

@@ -48,7 +48,7 @@ fn a_merge_does_not_wait_for_gossip_also_with_a_crash_and_serfs_members() {
         "nodes = {{ count = 70, tags = {{ a = '{}' }} }}\nduration = '55s'
         node = [{{ nodes = 'host32..host38', rules = 'serf' }}]
         fault = [{{ at = '0s', for = '35s', partition = [0.5, 0.5] }}, {{ at = '36s', crash = 'host3' }}]
-        expect = [{{ figure = {{ name = 'split_merged', at_most = '12s' }} }}, {{ detected = {{ node = 'host3', within = '18s' }} }}]",
+        expect = [{{ figure = {{ name = 'split_merged', at_most = '14s' }} }}, {{ detected = {{ node = 'host3', within = '18s' }} }}]",
         "x".repeat(480)
     );
     needs_own_rules(2, &text);

@@ -563,7 +563,7 @@ fn describe(name: &str, profile: &Profile, status: Option<MemberStatus>) -> Memb
         port: profile.port,
         tags: tags::decode(&profile.meta),
         status,
-        vsn: profile.vsn,
+        vsn: profile.vsn.without_mark(),
     }
 }
 

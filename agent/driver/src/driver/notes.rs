@@ -26,7 +26,7 @@ impl Driver {
     /// Tells what came with the last input, which `from` sent. To be called before the effects are carried out: with them
     /// streams are forgotten.
     pub(super) fn tell_notes(&mut self, from: Option<SocketAddr>) {
-        let mut told = false;
+        let (mut told, mut withheld) = (false, 0);
         self.narrator.is_searching = false;
         while let Some(note) = self.out.take_note() {
             match note {
@@ -55,6 +55,7 @@ impl Driver {
                 Note::Searched { pinged, answered } => searched(pinged, answered),
                 Note::MassFailureEnded => mass_failure::ended(),
                 Note::EventsLost { count } => events_lost(count),
+                Note::EventWithheld => withheld += 1,
                 Note::EventSuperseded { name, ltime } => event_superseded(&name, ltime),
                 Note::MessagesDelayed { to, failure } => {
                     messages::delayed(&to, &failure, &mut self.narrator)
@@ -91,6 +92,9 @@ impl Driver {
                 // Names are checked before a node is built; other notes are of a later core.
                 Note::NameRefused | _ => {}
             }
+        }
+        if withheld > 0 {
+            events_withheld(withheld, self.listener.is_some());
         }
         self.narrator.count_drops(from, told, self.node.stats());
     }
@@ -210,6 +214,17 @@ fn events_lost(count: u64) {
         target: "serf",
         "Missed user events while down or cut off, {count} of which are no longer in the peer's buffer. \
          Unless another member has them, they are lost: send them again if this host needs them"
+    );
+}
+
+fn events_withheld(count: usize, is_embedded: bool) {
+    let noun = if count == 1 { "event" } else { "events" };
+    // An embedded member has no RPC, and its joins never ask for a replay.
+    let advice =
+        if is_embedded { "" } else { ". To run withheld events here: serf join -replay MEMBER" };
+    tracing::warn!(
+        target: "serf",
+        "Withholding {count} user {noun} that may have been sent before this node started or joined{advice}"
     );
 }
 

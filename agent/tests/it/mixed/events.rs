@@ -188,3 +188,27 @@ fn an_event_too_large_is_refused_alike() {
         assert!(said.iter().flatten().all(|it| *it == said[1][1]), "{size}: {said:?}");
     }
 }
+
+#[test]
+fn events_that_are_withheld_as_serfs_history_are_logged_with_the_remedy() {
+    if !has_peer() {
+        return;
+    }
+    let world = World::new(Wire::Plain);
+    let a = world.agent(Kind::Peer, "a").start();
+    let _b = world.agent(Kind::Peer, "b").joining(&a).start();
+    a.sees("b", "alive");
+    for name in ["deploy", "reboot"] {
+        a.does(&["event", "-coalesce=false", name]);
+    }
+    wait_for("gossip has ended", || {
+        let info = a.does(&["info"]);
+        if info.contains("event_queue = 0") { Ok(()) } else { Err(info) }
+    });
+    let seed = world.agent(Kind::Ours, "seed").recording().start();
+    a.does(&["join", &seed.ip.to_string()]);
+    let log = seed.process.wait_for_stdout("serf join -replay");
+    assert!(log.contains("Withholding 2 user events"), "{log}");
+    seed.does(&["join", "-replay", &a.ip.to_string()]);
+    seed.hears("deploy", 1);
+}

@@ -1,6 +1,6 @@
 //! Joining both ways, tags, and graceful leaves.
 
-use crate::world::{BOTH_WAYS, Wire, World, all_ways, at_once, has_peer};
+use crate::world::{BOTH_WAYS, Kind, Wire, World, all_ways, at_once, has_peer};
 
 #[test]
 fn each_side_joins_the_other_and_sees_its_tags() {
@@ -25,10 +25,13 @@ fn each_side_joins_the_other_and_sees_its_tags() {
             agent.sees_tags("late", &[]);
             let members = agent.members();
             for (name, member) in &members {
+                let subject = all.iter().find(|agent| agent.name == *name).expect("known");
+                // Serf keeps the mark by which Uwasa's members recognize each other, and only Serf shows it.
+                let min =
+                    if (agent.kind, subject.kind) == (Kind::Peer, Kind::Ours) { 1 } else { 2 };
                 let versions = &member["protocol"];
-                assert_eq!(*versions, serde_json::json!({"max": 5, "min": 2, "version": 5}));
-                let ip = all.iter().find(|agent| agent.name == *name).expect("known").ip;
-                assert_eq!(member["addr"], format!("{ip}:7946"));
+                assert_eq!(*versions, serde_json::json!({"max": 5, "min": min, "version": 5}));
+                assert_eq!(member["addr"], format!("{}:7946", subject.ip));
             }
         }
 

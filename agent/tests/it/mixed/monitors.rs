@@ -4,7 +4,7 @@ use nix::sys::signal::Signal;
 use uwasa_testkit::process::Process;
 use uwasa_testkit::wait::wait_for;
 
-use crate::world::{BOTH_WAYS, Wire, World, at_once, has_peer};
+use crate::world::{BOTH_WAYS, Kind, Wire, World, at_once, has_peer};
 
 /// The event blocks of a monitor: the fields of each, in order.
 fn blocks(text: &str) -> Vec<Vec<String>> {
@@ -66,10 +66,12 @@ fn monitors_show_the_others_events_and_records() {
             std::net::IpAddr::V4(ip) => ip.octets(),
             std::net::IpAddr::V6(_) => unreachable!("this world is IPv4"),
         };
+        // Serf shows the mark by which Uwasa's members recognize each other.
+        let min = if runs == Kind::Peer { 1 } else { 2 };
         let members = format!(
             "Members: []interface {{}}{{map[interface {{}}]interface {{}}{{\
              \"Addr\":[]uint8{{{a:#x}, {b:#x}, {c:#x}, {:#x}}}, \
-             \"DelegateCur\":5, \"DelegateMax\":5, \"DelegateMin\":2, \"Name\":\"new\", \
+             \"DelegateCur\":5, \"DelegateMax\":5, \"DelegateMin\":{min}, \"Name\":\"new\", \
              \"Port\":0x1f0a, \"ProtocolCur\":2, \"ProtocolMax\":5, \"ProtocolMin\":1, \
              \"Status\":\"alive\", \"Tags\":map[interface {{}}]interface {{}}{{}}}}}}",
             d + 1

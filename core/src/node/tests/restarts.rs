@@ -137,10 +137,12 @@ fn an_announcement_before_the_join_reaches_each_new_seed() {
 #[test]
 fn history_that_the_first_peer_lacks_is_withheld_too_until_a_join_asks_for_it() {
     let mut wire = joined_after(Options::lan(), 3);
+    wire.out.listen();
     wire.start_as(3, "n3");
     wire.join_without_replay(2, &[3]);
     wire.join_without_replay(0, &[3]);
     assert_eq!((wire.node(3).alive_len(), wire.user_events(3)), (4, 0));
+    assert_eq!(wire.notes.iter().filter(|it| **it == Note::EventWithheld).count(), 3);
     wire.command(3, Command::Join { seeds: vec![addr(0)], replay_events: true });
     wire.run(seconds(3));
     assert_eq!(wire.user_events(3), 3);

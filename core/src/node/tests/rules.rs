@@ -16,6 +16,12 @@ pub(super) fn quiet(settings: impl Into<Config>, nodes: usize) -> Wire {
 }
 
 impl Wire {
+    fn restart_with(&mut self, node: usize, rules: StateRules, life: u8) {
+        self.config = Arc::new(Config::clone(&self.config).with_rules(rules));
+        self.start(node, life);
+        self.join(node, &[0]);
+    }
+
     fn reached(&self, events: usize) -> usize {
         (0..self.nodes.len()).filter(|node| self.user_events(*node) == events).count()
     }
@@ -193,6 +199,43 @@ fn a_late_round_outlasts_a_blackout_of_the_sender_or_a_receiver() {
     for (nodes, sender) in [(3, 0), (3, 1), (8, 1), (20, 0), (20, 1)] {
         assert_eq!(reached(nodes, sender), nodes, "from n{sender}");
     }
+}
+
+/// A quiet cluster of twelve in which `n11` has the given rules.
+fn beside(rules: StateRules) -> Wire {
+    let mut wire = quiet(Options { probe_interval: seconds(36_000), ..Options::lan() }, 12);
+    wire.restart_with(11, rules, 2);
+    wire.run(seconds(70));
+    wire
+}
+
+/// Whether gossip about an event goes on after a second, which is when Serf runs the handler of a coalesced event.
+fn outlasts_a_handler(wire: &mut Wire) -> bool {
+    wire.send_event("e", 0, true);
+    wire.run(Duration::from_millis(950));
+    let before = wire.datagrams;
+    wire.run(seconds(3));
+    wire.datagrams > before
+}
+
+#[test]
+fn there_is_no_late_round_while_an_agent_of_serf_is_a_member() {
+    let mut wire = beside(StateRules::serf());
+    assert!(!outlasts_a_handler(&mut wire));
+    assert_eq!(wire.reached(1), 12);
+    wire.restart_with(11, StateRules::default(), 3);
+    wire.run(seconds(10));
+    assert!(outlasts_a_handler(&mut wire), "the last agent of Serf is replaced");
+}
+
+#[test]
+fn a_node_that_waits_for_its_late_round_wakes_when_an_agent_of_serf_joins() {
+    let mut wire = beside(StateRules::default());
+    wire.send_event("e", 0, false);
+    wire.run(Duration::from_millis(300));
+    wire.restart_with(11, StateRules::serf(), 3);
+    wire.run(Duration::from_millis(680));
+    assert!((0..11).all(|it| wire.node(it).info().event_queue == 0));
 }
 
 #[test]

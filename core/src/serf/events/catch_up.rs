@@ -87,6 +87,7 @@ impl Serf {
         stamp.is_skipped = admission == Admission::Skip;
         if stamp.is_withheld {
             past.newest_withheld = past.newest_withheld.max(event.ltime);
+            cx.note(|| Note::EventWithheld);
             return None;
         }
         bump(&mut cx.stats.events_delivered);

@@ -17,7 +17,7 @@ use super::order::{self, Packet, Queued};
 use super::process::{Duty, Process};
 use super::shares::Shares;
 use super::step::{Datagram, Step};
-use super::table::{Row, digits};
+use super::table::{Row, Table, digits};
 use super::wire::{Message, OVERHEAD};
 use super::{Stop, Verdict};
 
@@ -30,6 +30,8 @@ const PARTS_MAX: usize = 120;
 const PASSED_OVER_MAX: u32 = 16;
 /// The longest queue of queries or events that is repeated under loss.
 const REPEATED_MAX: usize = 8;
+/// The lowest version of Serf's protocol that a member with `eager_gossip` announces.
+const MARK: u8 = 1;
 
 #[derive(Default)]
 struct Entry {
@@ -53,6 +55,8 @@ pub(super) struct Queues {
     limits: [[u32; 2]; 4],
     /// Whether the node sees loss before this call and after it.
     sees_loss: [bool; 2],
+    /// Whether the last transmissions may wait for the late round, before this call or after it.
+    may_be_late: bool,
     passed_over: [u32; 4],
     shares: Shares,
     /// The packets with other broadcasts that must still leave before facts are sure to go first.
@@ -173,7 +177,8 @@ impl Queues {
 
     /// Whether a message is sure to be sent in the next packet that has room. The last transmissions wait for the late round.
     fn is_sendable(&self, entry: &Entry, step: &Step<'_>) -> bool {
-        let is_early = |limit: &u32| entry.sent + late(*limit, step) < *limit;
+        let is_early =
+            |limit: &u32| entry.sent + u32::from(self.may_be_late) * late(*limit, step) < *limit;
         entry.doubtful == 0 && !entry.is_replaced && self.limits[entry.queue].iter().all(is_early)
     }
 
@@ -321,7 +326,13 @@ impl Queues {
     }
 }
 
-/// How many of `limit` transmissions wait for the late round.
+/// The late round and the repeats under loss need the mark on every member of SWIM's table.
+pub(super) fn may_prolong_gossip(table: &Table, step: &Step<'_>) -> bool {
+    let has_mark = |it: &Row| it.state.is_none() || it.profile.vsn.delegate_min() == MARK;
+    step.rules.eager_gossip && table.iter().all(has_mark)
+}
+
+/// How many of `limit` transmissions wait for the late round, if there is one.
 fn late(limit: u32, step: &Step<'_>) -> u32 {
     if step.rules.eager_gossip { step.config.gossip_nodes.min(limit / 4) } else { 0 }
 }
@@ -393,6 +404,7 @@ impl Process {
     }
 
     pub(super) fn begin_transmissions(&mut self, step: &Step<'_>) {
+        self.queues.may_be_late = may_prolong_gossip(&self.table, step);
         self.queues.limits = self.transmit_limits(step.config).map(|it| [it; 2]);
         self.queues.sees_loss[0] = self.sees_loss(step);
     }
@@ -421,6 +433,12 @@ impl Process {
             *limits = [limits[0].min(after), limits[1].max(after)];
         }
         self.queues.sees_loss[1] = self.sees_loss(step);
+        let may_prolong = may_prolong_gossip(&self.table, step);
+        ensure!(
+            (self.own().profile.vsn.delegate_min() == MARK) == step.rules.eager_gossip,
+            "has versions that do not say whether it has `eager_gossip`"
+        );
+        self.queues.may_be_late |= may_prolong;
         self.doubt_overflow(step.config);
         let has_news = self.queues.entries.values().any(|it| it.is_new);
         let peers = self.table.count(Row::is_live).saturating_sub(1);
@@ -453,7 +471,7 @@ impl Process {
         self.queues.doubt_shares(step);
         self.check_round(packets, has_news, step)?;
         self.check_reachable_targets(packets, step)?;
-        self.queues.limits = after.map(|it| [it; 2]);
+        (self.queues.limits, self.queues.may_be_late) = (after.map(|it| [it; 2]), may_prolong);
         self.queues.update_limits();
         // A probe in the same instant may have emptied the queue before the round.
         let is_old = |it: &Entry| !it.is_new && self.queues.is_sendable(it, step);

@@ -4,6 +4,7 @@ use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_scenario::Nanos;
 
+use super::gossip::may_prolong_gossip;
 use super::process::Process;
 use super::step::Step;
 use super::table::Row;
@@ -53,7 +54,7 @@ impl Process {
             || (self.loss.burst..self.loss.relayed_ack).contains(&step.now)
             || self.reach.is_cut_off()
             || self.are_many_silent();
-        step.rules.eager_gossip && has_sign && !self.loss.is_congested(step)
+        has_sign && !self.loss.is_congested(step) && may_prolong_gossip(&self.table, step)
     }
 
     pub(super) fn are_many_silent(&self) -> bool {
