@@ -210,9 +210,6 @@ pub enum Note {
     /// The application is too far behind to take the messages of this sender now.
     #[doc(hidden)]
     MessagesRefused { from: Box<str> },
-    /// This member sends application messages as releases before 0.1.7 do, so its stream is reset.
-    #[doc(hidden)]
-    SenderOutdated { from: Box<str> },
     /// A key operation ends.
     Unanswered {
         /// The live members that have not responded.

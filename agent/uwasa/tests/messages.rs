@@ -3,7 +3,6 @@
 #[path = "messages/budget.rs"]
 mod budget;
 
-use std::io::ErrorKind;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
@@ -41,14 +40,6 @@ async fn read_messages(events: &mut Events, mut count: usize) -> Vec<Event> {
     others
 }
 
-/// Sends these bytes and finishes the stream, as members before 0.1.7 do, and reads the answer to its end.
-async fn exchange(node: &Node, bytes: &[u8]) -> std::io::Result<Vec<u8>> {
-    let (mut stream, mut reply) = (TcpStream::connect(node.addr()).await?, Vec::new());
-    stream.write_all(bytes).await?;
-    _ = stream.shutdown().await;
-    stream.read_to_end(&mut reply).await.map(|_| reply)
-}
-
 #[tokio::test]
 async fn messages_do_not_count_towards_the_events_that_may_wait() {
     let (a, b, mut events) = pair().await;
@@ -77,65 +68,14 @@ async fn a_reader_that_is_behind_makes_its_sender_wait_and_misses_nothing() {
 }
 
 #[tokio::test]
-async fn a_stream_with_a_batch_of_0_1_6_does_not_end_like_a_receipt() {
-    let warnings = Warnings::collect();
+async fn a_greeting_with_further_bytes_gets_no_welcome() {
     let (b, mut events) = builder("b").start().await.unwrap();
-    let whole = b"\x08\x81\xaaUserMsgLen\x0a\x56\x01x\x01b\0\0\0\x01x";
-    let misdirected = b"\x08\x81\xaaUserMsgLen\x0a\x56\x01x\x01c\0\0\0\x01x";
-    for bytes in [whole, &whole[..20], misdirected] {
-        assert_eq!(exchange(&b, bytes).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
-    }
-    assert!(warnings.has("Refusing the messages of x: ", "Upgrade it to 0.1.7"));
+    let (mut stream, mut reply) = (TcpStream::connect(b.addr()).await.unwrap(), Vec::new());
+    stream.write_all(b"\x08\x81\xaaUserMsgLen\x0a\x56\x01x\x01b\0\0\0\x01x").await.unwrap();
+    _ = timeout(LONG, stream.read_to_end(&mut reply)).await.unwrap();
+    assert_eq!(reply, b"");
     b.send("b", "first").await.unwrap();
     assert_eq!(message(&mut events).await, ("b".into(), b"first".into()));
-}
-
-/// A sender of 0.1.6 clears its count of failed attempts after the numbers 0 and 1, so it would never give up.
-#[tokio::test]
-async fn the_greeting_of_0_1_6_gets_an_answer_that_it_counts_as_a_failure() {
-    let warnings = Warnings::collect();
-    let (b, _) = builder("b").start().await.unwrap();
-    let (mut stream, mut reply) = (TcpStream::connect(b.addr()).await.unwrap(), Vec::new());
-    stream.write_all(b"\x08\x81\xaaUserMsgLen\x05\x56\x01y\x01b").await.unwrap();
-    while !reply.ends_with(b"\xa5SeqNo") {
-        reply.push(stream.read_u8().await.unwrap());
-    }
-    assert_eq!(stream.read_u8().await.unwrap(), 2);
-    stream.shutdown().await.unwrap();
-    let end = stream.read_to_end(&mut reply).await;
-    assert_eq!(end.unwrap_err().kind(), ErrorKind::ConnectionReset);
-    assert!(warnings.has("Refusing the messages of y: ", "Upgrade it to 0.1.7"));
-}
-
-#[tokio::test]
-async fn messages_to_a_member_without_a_welcome_are_given_up_with_the_advice_to_upgrade() {
-    let warnings = Warnings::collect();
-    // A member of 0.1.6 acks the greeting, and an earlier one only finishes the stream.
-    for (name, answer) in [("six", &b"\x02\x81\xa5SeqNo\x00"[..]), ("five", b"")] {
-        let (b, mut events) = builder("b").start().await.unwrap();
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        // The old member introduces itself with an empty message that names the listener's address.
-        let len = u8::try_from(name.len()).unwrap();
-        let greeting =
-            [&b"\x08\x81\xaaUserMsgLen"[..], &[len + 4, 0x56, len], name.as_bytes(), b"\x01b"];
-        let port = listener.local_addr().unwrap().port().to_be_bytes();
-        let frames = [&b"\x01\0\0\0\x06"[..], &port, b"\x7f\0\0\x01\x03\0\0\0\0"];
-        let mut introduction = TcpStream::connect(b.addr()).await.unwrap();
-        introduction.write_all(&greeting.concat()).await.unwrap();
-        introduction.read_u8().await.unwrap();
-        introduction.write_all(&frames.concat()).await.unwrap();
-        assert_eq!(message(&mut events).await.0, name);
-
-        b.send(name, [0; 2_000]).await.unwrap();
-        for _ in 0..2 {
-            let (mut stream, _) = timeout(LONG, listener.accept()).await.unwrap().unwrap();
-            stream.read_u8().await.unwrap();
-            stream.write_all(answer).await.unwrap();
-            _ = stream.shutdown().await;
-            _ = stream.read_to_end(&mut Vec::new()).await;
-        }
-        assert!(warnings.has(&format!("Giving up 1 message to {name}: "), "upgrade it to 0.1.7"));
-    }
 }
 
 /// The sender and the payload of the next message.
@@ -201,14 +141,6 @@ impl Warnings {
             warnings
         });
         &ALL
-    }
-
-    fn has(&self, start: &str, part: &str) -> bool {
-        self.0
-            .lock()
-            .expect("no panic")
-            .lines()
-            .any(|it| it.starts_with(start) && it.contains(part))
     }
 }
 

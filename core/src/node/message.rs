@@ -26,7 +26,6 @@ use crate::config::Config;
 use crate::event::{MemberEvent, MemberEventKind};
 use crate::io::{Cx, Message, StreamId, StreamInput};
 use crate::layer::{Send, UserSend};
-use crate::note::Note;
 use crate::stats::{DropReason, bump_by};
 use crate::time::{Instant, SECOND};
 use crate::timers::TimerKind;
@@ -253,8 +252,7 @@ impl Node {
     ) -> bool {
         let Some(from) = self.take_sender(&mut body, turn) else { return false };
         if !body.is_empty() {
-            // Members before 0.1.7 put messages behind the names, and would take an orderly end of the stream for their receipt.
-            turn.out.note(|| Note::SenderOutdated { from: from.into() });
+            self.stats.drop(DropReason::Decode);
             return false;
         }
         self.with_messages(turn, |_, receiver, env| receiver.welcome(id, from, env));

@@ -414,7 +414,7 @@ impl Node {
 
     fn on_session_failed(&mut self, role: Role, failure: JoinFailure, turn: &mut Turn<'_>) {
         match role {
-            // The host runs, but its agent does not. If Serf or 0.1.7 restarts there, it would take earlier messages for new ones.
+            // The host runs, but its agent does not. If Serf restarts there, it would take earlier messages for new ones.
             Role::Ping { target, .. }
                 if failure == JoinFailure::Stream(StreamFailure::Refused)
                     && turn.pool.profile(target).node != self.swim.me() =>

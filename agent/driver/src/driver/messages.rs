@@ -14,9 +14,7 @@ fn reason(failure: &JoinFailure) -> String {
         JoinFailure::Stream(StreamFailure::Reset) => "the connection was reset",
         JoinFailure::Stream(StreamFailure::Unreachable) => "it cannot be reached over TCP",
         JoinFailure::TimedOut => "the connection makes no progress",
-        JoinFailure::Incompatible => {
-            "it accepts no connection for messages. If it is an embedded member of 0.1.6 or earlier, upgrade it to 0.1.7 or later"
-        }
+        JoinFailure::Incompatible => "it accepts no connection for messages",
         JoinFailure::Closed | JoinFailure::Unreadable(_) | JoinFailure::Refused(_) => {
             return words(failure, None);
         }
@@ -52,11 +50,5 @@ pub(super) fn refused(from: &str, narrator: &mut Narrator) {
     counter!("uwasa.messages.refused").increment(1);
     if narrator.peer_errors.may_log(Level::WARN) {
         tracing::warn!(target: "uwasa", member = from, "The application is far behind, so the messages of {from} must wait");
-    }
-}
-
-pub(super) fn outdated(from: &str, narrator: &mut Narrator) {
-    if narrator.peer_errors.may_log(Level::WARN) {
-        tracing::warn!(target: "uwasa", member = from, "Refusing the messages of {from}: it sends them as 0.1.6 and earlier do. Upgrade it to 0.1.7 or later");
     }
 }

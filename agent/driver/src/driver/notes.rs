@@ -64,10 +64,6 @@ impl Driver {
                     messages::given_up(&to, count, failure, &mut self.narrator)
                 }
                 Note::MessagesRefused { from } => messages::refused(&from, &mut self.narrator),
-                Note::SenderOutdated { from } => {
-                    told = true;
-                    messages::outdated(&from, &mut self.narrator);
-                }
                 Note::Unanswered { nodes } => self.unanswered = nodes,
                 Note::PathAcked { node } => self.path_tests.acked(node, Path::Datagram),
                 Note::StreamPinged { node, outcome: StreamPing::Acked } => {

@@ -23,7 +23,7 @@ use uwasa_core::why::Explanation;
 
 use super::flight::{Flight, FlightFile};
 use super::narrate::Narrator;
-use super::streams::{StreamEvent, Streams, reset_on_close, words};
+use super::streams::{StreamEvent, Streams, words};
 use super::{Driver, Ended, Family, Flow, PathFault, describe};
 use crate::event::{AgentEvent, Member, QueryId, QueryRecord};
 use crate::filter::Filter;
@@ -438,10 +438,6 @@ impl Driver {
                     tracing::debug!(target: "memberlist", "Stream connection from={from}");
                 }
                 self.narrator.counters.tcp_accept.increment(1);
-                if self.listener.is_some() {
-                    // A sender before 0.1.7 would take an orderly end for the receipt of messages that this node refuses.
-                    reset_on_close(&stream, true);
-                }
                 let id = self.streams.accept(stream, from);
                 self.feed(Input::Stream { id, event: StreamInput::Accepted { from } })
             }

@@ -9,7 +9,6 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use socket2::SockRef;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
 use tokio::net::TcpStream;
@@ -468,12 +467,6 @@ async fn carry(
     None
 }
 
-/// Makes the system reset a stream, instead of finishing it, when its socket is closed or its process dies.
-pub(super) fn reset_on_close(stream: &TcpStream, resets: bool) {
-    // It fails only on a stream that is broken already.
-    let _ = SockRef::from(stream).set_linger(resets.then_some(Duration::ZERO));
-}
-
 #[derive(PartialEq, Eq)]
 enum Wrote {
     More,
@@ -489,16 +482,13 @@ async fn act(write: &mut WriteHalf<'_>, command: Option<StreamCommand>) -> io::R
             Ok(Wrote::More)
         }
         Some(StreamCommand::Finish) => {
-            reset_on_close(write.as_ref(), false);
             write.shutdown().await?;
             Ok(Wrote::All)
         }
         Some(StreamCommand::Detach) => Ok(Wrote::Detach),
         None => {
             // Without this, a peer whose bytes are unread would get an error in place of the end of the stream.
-            if !matches!(SockRef::from(write.as_ref()).linger(), Ok(Some(_))) {
-                let _ = write.shutdown().await;
-            }
+            let _ = write.shutdown().await;
             Ok(Wrote::Reset)
         }
     }

@@ -39,9 +39,6 @@ pub(in crate::node) const STREAM_TYPE: u8 = 0x56;
 pub(super) const DATAGRAM_OVERHEAD: usize = 128;
 /// The sequence number of the ack with which a receiver that has too many connections tells a sender to come back.
 pub(super) const BUSY: u32 = 1;
-/// The sequence number of an ack with a welcome. A sender of 0.1.6 takes 0 for an invitation to send messages that this node refuses,
-/// and would try forever. With this number it counts a failed attempt, and so gives up. Later senders ignore the number.
-pub(super) const WELCOME: u32 = 2;
 /// The timer looks at every connection, so timeouts that are closer together than this share one run.
 pub(super) const TICK: Duration = Duration::from_millis(5);
 

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-use super::env::{BUSY, Env, RECEIVER_ROOM, TICK, TURN_BYTES, WELCOME, note_given_up};
+use super::env::{BUSY, Env, RECEIVER_ROOM, TICK, TURN_BYTES, note_given_up};
 use super::inflow::Inflow;
 use crate::io::{StreamAction, StreamId, StreamInput};
 use crate::note::Note;
@@ -109,7 +109,7 @@ impl Receiver {
         self.serve(env);
         self.top_up(id, env);
         let grant = self.connections[&id].grant(!self.has_room(env));
-        env.send_ack(id, WELCOME, Some(&Welcome { token, grant }.encode()));
+        env.send_ack(id, 0, Some(&Welcome { token, grant }.encode()));
         env.wake_by(env.now + env.config.tcp_timeout);
     }
 
@@ -135,13 +135,7 @@ impl Receiver {
     pub(super) fn on_stream(&mut self, id: StreamId, event: &StreamInput<'_>, env: &mut Env<'_>) {
         match event {
             StreamInput::Data(bytes) => self.on_data(id, bytes, env),
-            StreamInput::Finished => {
-                // Only a sender of 0.1.6 finishes its stream right after the greeting.
-                if let Some(inflow) = self.connections.get(&id).filter(|it| it.addr.is_none()) {
-                    env.out.note(|| Note::SenderOutdated { from: inflow.from.clone() });
-                }
-                self.close(id, Some(StreamAction::Reset), env);
-            }
+            StreamInput::Finished => self.close(id, Some(StreamAction::Reset), env),
             StreamInput::Failed(_) => self.close(id, None, env),
             StreamInput::Accepted { .. } | StreamInput::Connected => {}
         }

@@ -27,7 +27,7 @@
 //! The node gives up after a failed attempt in these cases:
 //!
 //! - The attempt is the fifth in a row.
-//! - The attempt is not the first, and the receiver has answered without a welcome. Agents and embedded members before 0.1.7 answer so.
+//! - The attempt is not the first, and the receiver has answered without a welcome. Agents answer so, because they take no messages.
 //! - The member is not alive.
 //!
 //! It then drops the messages that were queued before a *cutoff*, and tries again for the newer ones. The cutoff is the start of the

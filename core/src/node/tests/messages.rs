@@ -391,7 +391,7 @@ fn a_datagram_does_not_replace_the_address_that_a_stranger_has_named() {
 }
 
 #[test]
-fn the_messages_for_a_member_of_0_1_6_are_given_up_after_two_attempts() {
+fn the_messages_for_a_member_without_a_welcome_are_given_up_after_two_attempts() {
     let mut wire = Wire::with_members(2);
     (wire.nodes[1], wire.black_hole) = (None, true);
     (0..3).for_each(|_| wire.send(0, "n1", 2_000));
@@ -406,8 +406,8 @@ fn the_messages_for_a_member_of_0_1_6_are_given_up_after_two_attempts() {
 }
 
 #[test]
-fn a_welcome_of_0_1_7_opens_the_connection_whatever_its_number() {
-    for seq_no in [0, 1] {
+fn a_welcome_opens_the_connection_whatever_its_number() {
+    for seq_no in [0, 1, 2] {
         let mut wire = Wire::with_members(2);
         (wire.nodes[1], wire.black_hole) = (None, true);
         wire.send(0, "n1", 2_000);

@@ -77,17 +77,8 @@ fn who_joins_nobody_hears_events_late_but_hears_them() {
     let mut wire = restarted(5);
     assert_eq!(names(&wire, 2), [""; 0], "held");
     assert!(wire.node(2).serf.events.time() > 1, "its own events are later");
-    wire.run(seconds(10));
+    wire.run(seconds(1));
     assert_eq!(names(&wire, 2), ["e0", "e1", "e2", "e3", "e4"]);
-}
-
-#[test]
-fn gossip_without_an_age_waits_for_a_join_that_comes_seconds_after_the_start() {
-    let mut wire = restarted(5);
-    wire.run(seconds(5));
-    wire.command(2, Command::Join { seeds: vec![addr(0)], replay_events: false });
-    wire.run(seconds(15));
-    assert_eq!(names(&wire, 2), [""; 0]);
 }
 
 #[test]

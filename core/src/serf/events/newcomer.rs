@@ -4,8 +4,8 @@
 //! node to which no state exchange has happened yet holds user events back until one is merged, and judges them by the
 //! clocks that came with it.
 //!
-//! The node holds them for 10 s after its start, or for 1 s without `catch_up_events`, and for 10 s after each join attempt without
-//! replay. An event with an age waits only while such a join is under way.
+//! The node holds them for 1 s after its start, and for 10 s after each join attempt without replay. An event with an age waits only
+//! while such a join is under way.
 //!
 //! Serf's agents gossip an event for about a second. So if the cluster contacts the node first, an event that has arrived later than
 //! that after the start is no part of the cluster's history, and runs.
@@ -30,8 +30,6 @@ use crate::wire::serf::{decode_user_event, encode_user_event};
 
 /// How long after its start a node holds events: longer than an application needs to ask for a join.
 const START: u64 = SECOND;
-/// The same for a node that is told ages, and so holds only the events that have none. Members of 0.1.7 send events again for this long.
-const START_WITH_AGES: u64 = 10 * SECOND;
 /// How long after an attempt to join it does: longer than a seed needs to answer.
 const ATTEMPT: u64 = 10 * SECOND;
 /// Most events that are held. Beyond it the oldest go: they are the least likely to be new.
@@ -69,10 +67,9 @@ impl Newcomer {
         self.late.iter_mut().for_each(|(_, it)| *it = redactor.serf_message(it));
     }
 
-    pub(crate) fn new(now: Instant, config: &Config) -> Self {
-        let hold = if config.rules().catch_up_events { START_WITH_AGES } else { START };
+    pub(crate) fn new(now: Instant) -> Self {
         let (held, late) = Default::default();
-        Self { settles_at: now.plus_nanos(hold), timer: None, held, late, bytes: 0 }
+        Self { settles_at: now.plus_nanos(START), timer: None, held, late, bytes: 0 }
     }
 
     fn hold(&mut self, key: (u64, Bytes), sent: Option<Moment>, is_late: bool, stats: &mut Stats) {
@@ -125,7 +122,7 @@ impl Serf {
             self.queries.start_without_snapshot(now);
         }
         if self.events.time() <= 1 {
-            self.newcomer = Some(Box::new(Newcomer::new(now, config)));
+            self.newcomer = Some(Box::new(Newcomer::new(now)));
         }
     }
 

@@ -9,8 +9,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
+use socket2::SockRef;
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -56,7 +58,7 @@ impl Link {
         // A system that lacks one of these options still carries the stream.
         let _ = (stream.set_nodelay(true), reveal_progress(&stream));
         // The rest of an abandoned connection must not compete with its successor.
-        super::reset_on_close(&stream, true);
+        let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
         self.stream = Some(stream);
         self.bell.wake_by_ref();
     }

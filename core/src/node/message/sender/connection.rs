@@ -149,7 +149,7 @@ impl Connection {
                     }
                 }
             }
-            // This is how agents, and embedded members before 0.1.6, answer a greeting.
+            // This is how agents answer a greeting.
             (StreamInput::Finished, Phase::Greeting(reader)) if reader.buffered() == 0 => {
                 Some(Ending::Failed(JoinFailure::Incompatible))
             }

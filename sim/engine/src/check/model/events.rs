@@ -20,7 +20,6 @@ use super::{Stop, Verdict};
 
 /// How long a newcomer holds events after its start, and after an attempt to join.
 const HOLD_AFTER_START: Nanos = SECOND;
-const HOLD_AFTER_START_WITH_AGES: Nanos = 10 * SECOND;
 const HOLD_AFTER_JOIN: Nanos = 10 * SECOND;
 /// Events of one Lamport time.
 const SAME_TIME_MAX: usize = 256;
@@ -56,10 +55,8 @@ pub(super) struct Events {
 impl Events {
     /// `started_at`: unless the process starts as a member.
     pub(super) fn new(clock: u64, started_at: Option<Nanos>, config: &Config) -> Self {
-        let has_ages = config.rules().catch_up_events;
-        let hold = if has_ages { HOLD_AFTER_START_WITH_AGES } else { HOLD_AFTER_START };
         let newcomer = started_at.filter(|_| clock == 1).map(|at| Newcomer {
-            holds_until: at + hold,
+            holds_until: at + HOLD_AFTER_START,
             may_hold_until: 0,
             held: BTreeMap::new(),
         });
