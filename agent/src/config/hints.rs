@@ -10,7 +10,7 @@ use crate::keyring_file::{self, is_key};
 
 pub(crate) fn hints(config: &Config, interfaces: &Interfaces) -> Vec<Hint> {
     let mut hints = Vec::new();
-    if config.event_handlers.iter().any(|spec| Handler::parse(spec).is_err()) {
+    if config.event_handlers.iter().any(|spec| Handler::parse(1, spec).is_err()) {
         hints.push(Hint::EventType);
     }
     for name in [&config.interface, &config.mdns.interface] {

@@ -104,8 +104,8 @@ fn values(words: &[String], flags: &[&str]) -> Vec<String> {
 
 fn handlers(config: &Config, problems: &mut Vec<String>) -> Vec<Handler> {
     let mut handlers = Vec::new();
-    for spec in &config.event_handlers {
-        match Handler::parse(spec) {
+    for (position, spec) in (1..).zip(&config.event_handlers) {
+        match Handler::parse(position, spec) {
             Ok(mut more) => handlers.append(&mut more),
             Err(error) => problems.push(format!("Invalid event script: {error}")),
         }

@@ -306,7 +306,12 @@ impl Lanes {
         let mut new = Vec::new();
         for entries in part(handlers) {
             let same = entries.first().and_then(|first| known.get(first)).copied();
-            if let Some(same) = same.filter(|&same| old[same].entries == entries) {
+            // A handler that has moved has another name, so it needs a new lane.
+            let position = |it: &Entry| it.handler.script.position();
+            let is_same = |old: &[Entry]| {
+                old == entries && old.iter().map(position).eq(entries.iter().map(position))
+            };
+            if let Some(same) = same.filter(|&same| is_same(&old[same].entries)) {
                 self.lanes.push(Arc::clone(&old[same]));
                 stays[same] = true;
             } else {
@@ -403,7 +408,7 @@ mod tests {
     use super::*;
 
     fn lanes_of(specs: &[&str]) -> Vec<Vec<String>> {
-        let handlers = specs.iter().flat_map(|spec| Handler::parse(spec).unwrap()).collect();
+        let handlers = specs.iter().flat_map(|spec| Handler::parse(1, spec).unwrap()).collect();
         let text = |entry: Entry| format!("{}{}", entry.key, entry.handler.script.text());
         let lane = |lane: Vec<Entry>| lane.into_iter().map(text).collect();
         part(handlers).into_iter().map(lane).collect()

@@ -50,6 +50,7 @@ use crate::handlers::process::Output;
 use crate::handlers::repeat::{Repeats, RequestFile, Series};
 use crate::handlers::reply::Reply;
 pub use crate::handlers::script::Script;
+use crate::handlers::script::program;
 use crate::task;
 
 /// Scripts of one agent that run at once.
@@ -68,20 +69,23 @@ pub(crate) struct Handler {
 }
 
 impl Handler {
-    /// Reads `[FILTERS=]SCRIPT`.
+    /// Reads `[FILTERS=]SCRIPT`, the handler at this position in the configuration, counted from 1.
     ///
     /// # Errors
     ///
-    /// Serf's text: `Event 'member-foo' invoking 'x.sh'`.
-    pub(crate) fn parse(spec: &str) -> Result<Vec<Self>, String> {
-        let (filters, script) = spec.split_once('=').unwrap_or(("*", spec));
+    /// Serf's text, `Event 'member-foo' invoking 'x.sh'`, unless that may show a secret.
+    pub(crate) fn parse(position: usize, spec: &str) -> Result<Vec<Self>, String> {
+        let (filters, line) = spec.split_once('=').unwrap_or(("*", spec));
         let filters = Filter::parse_list(filters).map_err(|kind| {
-            // `TOKEN=secret x.sh` and `x.sh --token=secret` lack their list of events, so the `=` belongs to the script.
-            let is_one_script = [kind.trim(), script].iter().any(|it| it.contains(' '));
-            let shown = Script::new(if is_one_script { spec } else { script });
-            format!("Event '{}' invoking '{shown}'", Script::new(&kind))
+            // `TOKEN=secret x.sh` and `x.sh --token=secret` lack their list of events, so the text on both sides of the `=` may be a
+            // part of the script, and nothing tells which word is its program.
+            if program(&kind) == kind.trim() && program(line) == line {
+                format!("Event '{kind}' invoking '{line}'")
+            } else {
+                format!("Event '{}' in handler {position}", program(&kind))
+            }
         })?;
-        let script = Script::new(script);
+        let script = Script::at(position, line);
         Ok(filters.into_iter().map(|filter| Self { filter, script: script.clone() }).collect())
     }
 }

@@ -1,51 +1,69 @@
-//! A handler's command line, and the form in which logs, metrics and `info` show it.
+//! A handler's command line, and the name by which logs, metrics and `info` know it.
 
 use std::fmt;
-
-/// What is shown in place of a value that may be a secret.
-const HIDDEN: &str = "<hidden>";
+use std::hash::{Hash, Hasher};
 
 /// A command line for the shell.
 ///
-/// It is displayed without its secrets: `WEBHOOK_URL=https://chat/T0 hook.sh` becomes `WEBHOOK_URL=<hidden> hook.sh`. These are hidden:
+/// Any argument or setting may be a secret, so only the handler's position and its program are displayed. If the second handler is
+/// `TOKEN=secret notify.sh -psecret`, its name is `2:notify.sh`.
 ///
-/// - whatever follows `=` or `://` in a word;
-/// - the word after an option, as in `-u me:password`, unless it is another option or an absolute path.
-///
-/// A command line without such words is displayed unchanged, as by Serf.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Script(Box<str>);
+/// Scripts with the same command line are equal at any position, so that waiting events and repeats survive a reload that moves them.
+#[derive(Clone, Eq)]
+pub struct Script {
+    text: Box<str>,
+    position: Option<usize>,
+}
 
 impl Script {
     /// Takes the command line as the shell gets it.
     #[must_use]
     pub fn new(text: &str) -> Self {
-        Self(text.into())
+        Self { text: text.into(), position: None }
+    }
+
+    /// The script of the handler at this position in the configuration, counted from 1.
+    pub(crate) fn at(position: usize, text: &str) -> Self {
+        Self { position: Some(position), ..Self::new(text) }
+    }
+
+    pub(crate) fn position(&self) -> Option<usize> {
+        self.position
     }
 
     /// The whole command line, with its secrets.
     pub(crate) fn text(&self) -> &str {
-        &self.0
+        &self.text
+    }
+}
+
+/// The first word of a command line that is not `NAME=value`.
+pub(super) fn program(line: &str) -> &str {
+    let is_name = |it: &str| it.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let is_setting = |word: &str| word.split_once('=').is_some_and(|(name, _)| is_name(name));
+    let mut quoting = Quoting::default();
+    let mut words = line.split(|c| quoting.ends_word(c));
+    words.find(|word| !word.is_empty() && !is_setting(word)).unwrap_or_default()
+}
+
+impl PartialEq for Script {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Hash for Script {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
     }
 }
 
 impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut quoting, mut follows_option) = (Quoting::default(), false);
-        for (at, word) in self.0.split(|c| quoting.ends_word(c)).enumerate() {
-            let after = |mark: &str| word.find(mark).map(|at| at + mark.len());
-            let is_value = follows_option && !word.starts_with(['-', '/']);
-            let shown =
-                if is_value { Some(0) } else { after("=").into_iter().chain(after("://")).min() };
-            let (shown, secret) = word.split_at(shown.unwrap_or(word.len()));
-            let separator = if at == 0 { "" } else { " " };
-            write!(f, "{separator}{shown}{}", if secret.is_empty() { "" } else { HIDDEN })?;
-            if !word.is_empty() {
-                let name = word.strip_prefix('-').unwrap_or_default().trim_start_matches('-');
-                follows_option = name.starts_with(char::is_alphabetic) && !name.contains('=');
-            }
+        if let Some(position) = self.position {
+            write!(f, "{position}:")?;
         }
-        Ok(())
+        f.write_str(program(&self.text))
     }
 }
 
@@ -61,13 +79,13 @@ struct Quoting {
     /// The characters that close the open quotes and substitutions, the innermost last.
     closers: Vec<char>,
     is_escaped: bool,
-    follows_dollar: bool,
+    previous: char,
 }
 
 impl Quoting {
     /// Reads the next character, and returns whether it separates two words.
     fn ends_word(&mut self, c: char) -> bool {
-        let follows_dollar = std::mem::replace(&mut self.follows_dollar, c == '$');
+        let previous = std::mem::replace(&mut self.previous, c);
         if std::mem::take(&mut self.is_escaped) {
             return false;
         }
@@ -76,9 +94,13 @@ impl Quoting {
             (Some('\''), _) | (Some('"'), '\'') => {}
             (_, '\\') => self.is_escaped = true,
             (_, '"' | '\'' | '`') => self.closers.push(c),
-            (inside, '(') if follows_dollar || inside == Some(')') => self.closers.push(')'),
-            (_, '{') if follows_dollar => self.closers.push('}'),
-            (inside, _) => return inside.is_none() && c.is_ascii_whitespace(),
+            (_, '(') if previous == '$' => self.closers.push(')'),
+            (Some(')'), '(') => self.closers.push(')'),
+            // Bash reads `NAME=(a b)` as one setting.
+            (None, '(') if previous == '=' => self.closers.push(')'),
+            (_, '{') if previous == '$' => self.closers.push('}'),
+            (Some(_), _) => {}
+            (None, _) => return c.is_ascii_whitespace() || ";&|<>()".contains(c),
         }
         false
     }
@@ -89,37 +111,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_and_urls_are_hidden() {
-        for (text, shown) in [
-            ("URL=https://chat/hush hook.sh", "URL=<hidden> hook.sh"),
-            ("A=hush B='hush hush' C=\"it's hush\" x", "A=<hidden> B=<hidden> C=<hidden> x"),
-            (r#"A=hush\ hush B="a\" hush" x"#, "A=<hidden> B=<hidden> x"),
-            ("A=$(echo \"a )\" hush) B=`echo hush` x", "A=<hidden> B=<hidden> x"),
-            ("A=${B:-a hush} x", "A=<hidden> x"),
-            ("export A=hush; env B=hush x", "export A=<hidden> env B=<hidden> x"),
-            ("x --token=hush -v", "x --token=<hidden> -v"),
-            ("curl -d @- https://me:hush@chat/hush", "curl -d <hidden> https://<hidden>"),
-            ("curl -s -H 'Authorization: hush' -u  me:hush", "curl -s -H <hidden> -u  <hidden>"),
-            ("sh -c 'A=hush x' y", "sh -c <hidden> y"),
-            ("A='unclosed hush", "A=<hidden>"),
-            ("噂=噂噂 x", "噂=<hidden> x"),
+    fn a_name_has_neither_settings_nor_arguments() {
+        for (text, program) in [
+            ("/etc/serf/x.sh", "/etc/serf/x.sh"),
+            (" mysql -phush hush", "mysql"),
+            ("URL=https://chat/hush hook.sh", "hook.sh"),
+            ("A=hush B='hush hush' C=\"it's hush\" x", "x"),
+            (r#"A=hush\ hush B="a\" hush" x"#, "x"),
+            ("A=$(echo \"a )\" hush) B=`echo hush` x", "x"),
+            ("A=${B:-a hush} B=(a hush) x", "x"),
+            ("A=hush;mysql -phush", "mysql"),
+            ("(A=hush x)", "x"),
+            ("x<<<hush", "x"),
+            ("export A=hush; x", "export"),
+            ("/opt/a=b/x hush", "/opt/a=b/x"),
+            ("'/opt/噂 x/y' hush", "'/opt/噂 x/y'"),
+            ("A='unclosed hush", ""),
         ] {
-            assert_eq!(Script::new(text).to_string(), shown);
-        }
-    }
-
-    #[test]
-    fn other_command_lines_are_shown_as_serf_shows_them() {
-        for text in [
-            "/etc/serf/x.sh",
-            "echo hi",
-            "sh -e /x.sh",
-            "kill -9 $$",
-            "A= x",
-            "[ \"$A\" = b ] && x 'a  b'",
-            "",
-        ] {
-            assert_eq!(Script::new(text).to_string(), text);
+            assert_eq!(Script::new(text).to_string(), program);
+            assert_eq!(Script::at(2, text).to_string(), format!("2:{program}"));
         }
     }
 }

@@ -199,7 +199,8 @@ impl World {
 
 fn parse(specs: &[&str], dir: &Path) -> Vec<Handler> {
     let dir = dir.to_str().unwrap();
-    specs.iter().flat_map(|spec| Handler::parse(&spec.replace("DIR", dir)).unwrap()).collect()
+    let parse = |(position, spec): (_, &&str)| Handler::parse(position, &spec.replace("DIR", dir));
+    (1..).zip(specs).flat_map(|it| parse(it).unwrap()).collect()
 }
 
 fn user(name: &str, payload: &str) -> AgentEvent {
@@ -216,7 +217,7 @@ const GATE: &str = "touch DIR/running; while [ ! -e DIR/go ]; do sleep 0.02; don
 #[test]
 fn specifications_are_read_as_serf_does() {
     let parsed = |spec| {
-        let handlers = Handler::parse(spec)?;
+        let handlers = Handler::parse(2, spec)?;
         Ok(handlers.iter().map(|h| format!("{}{}", h.filter.key(), h.script.text())).collect())
     };
     let ok = |texts: &[&str]| Ok(texts.iter().map(ToString::to_string).collect::<Vec<_>>());
@@ -227,12 +228,9 @@ fn specifications_are_read_as_serf_does() {
     let error = |text: &str| Err::<Vec<String>, _>(text.to_owned());
     assert_eq!(parsed("member-foo=x.sh"), error("Event 'member-foo' invoking 'x.sh'"));
     assert_eq!(parsed("user, user=x.sh"), error("Event ' user' invoking 'x.sh'"));
-    let url = "curl https://<hidden>";
-    assert_eq!(
-        parsed("curl https://a/hush?b=c"),
-        error(&format!("Event '{url}' invoking '{url}'"))
-    );
-    assert_eq!(parsed("FOO=1 cmd"), error("Event 'FOO' invoking 'FOO=<hidden> cmd'"));
+    assert_eq!(parsed("curl https://a/hush?b=c"), error("Event 'curl' in handler 2"));
+    assert_eq!(parsed("FOO=hush cmd"), error("Event 'FOO' in handler 2"));
+    assert_eq!(parsed("usr=cmd hush"), error("Event 'usr' in handler 2"));
 }
 
 /// Words of a command line of the recording.
@@ -319,13 +317,22 @@ async fn scripts_behave_and_log_as_under_serf() {
     let shell = std::process::Command::new("/bin/sh").args(["-c", "/nonexistent/script"]).output();
     let not_found = String::from_utf8(shell.unwrap().stderr).unwrap();
     let on_this_machine = |record: &String| {
-        let record = record.replace("pwd=run", &here);
+        let mut record = record.replace("pwd=run", &here);
+        // Serf shows the whole command line.
+        for Handler { script, .. } in parse(&specs, Path::new("")) {
+            record = record.replace(&format!("'{}'", script.text()), &format!("'{script}'"));
+        }
         record.replace("/bin/sh: 1: /nonexistent/script: not found", not_found.trim_end())
     };
     let expected: Vec<_> = recorded(transcript).iter().map(on_this_machine).collect();
     let mut records = world.records.take();
     // The last two are not told by Serf.
-    let others = ["[ERR] Error writing payload", FAILED, "[WARN] agent: Script 'head -c"];
+    let others = [
+        "[ERR] Error writing payload",
+        FAILED,
+        "[WARN] agent: Script '5:head'",
+        "[WARN] agent: Script '13:head'",
+    ];
     records.retain(|record| !others.iter().any(|other| record.starts_with(other)));
     assert_eq!(records, expected);
     let answers = world.dispatcher.backend.answers.lock().unwrap();
@@ -398,7 +405,10 @@ async fn nul_bytes_in_names_start_nothing() {
     world.idle().await;
     assert!(!world.dir.path().join("ran").exists());
     let records = world.records.take();
-    assert!(records[1].ends_with("/ran': exec: environment variable contains NUL"), "{records:?}");
+    assert!(
+        records[1].ends_with("'1:touch': exec: environment variable contains NUL"),
+        "{records:?}"
+    );
     world.user("y", "");
     world.idle().await;
     world.made("ran").await;
@@ -487,7 +497,7 @@ async fn a_timeout_kills_the_whole_group() {
     world.idle().await;
     let records = world.records.take();
     assert_eq!(records[1], "[DEBUG] agent: Event 'user' script output: started");
-    assert!(records[2].starts_with("[ERR] agent: Error invoking script 'echo started; "));
+    assert!(records[2].starts_with("[ERR] agent: Error invoking script '1:echo'"));
     assert!(records[2].ends_with("': timed out after 300ms"), "{records:?}");
     let stat = format!("/proc/{}/stat", world.file("pid").trim());
     let end = Instant::now() + LONG;

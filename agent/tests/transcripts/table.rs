@@ -182,9 +182,18 @@ pub(crate) static DIFFERENCES: &[Difference] = &[
         exit: Some(KILLED),
         reason: REFUSED_TAGS,
     },
-    hidden(0, r#"href=\"x\">&</a>""#, "href=<hidden>"),
-    hidden(1, r#"href=\\\"x\\\"\u003e\u0026\u003c/a\u003e\""#, r"href=\u003chidden\u003e"),
-    hidden(2, r#"href=\"x\">&</a>""#, "href=<hidden>"),
+    named("info", 0, HANDLERS, HANDLER_NAMES),
+    named("info", 1, HANDLERS_IN_JSON, HANDLER_NAMES_IN_JSON),
+    named("info", 2, HANDLERS, HANDLER_NAMES),
+    named("agent-reload", 0, "*: = echo one", "*: = 1:echo"),
+    named("agent-telemetry", 0, "invoke.echo_hi'", "invoke.1:echo'"),
+    named("agent-telemetry", 1, "invoke.echo_hi:", "invoke.1_echo:"),
+    named("handler-behaviour", 18, "'sleep 2.2; echo done'", "'1:sleep'"),
+    named("handler-behaviour", 18, "'echo to-stdout; echo to-stderr >&2; exit 3'", "'2:echo'"),
+    named("handler-behaviour", 18, "'/nonexistent/script --flag'", "'3:/nonexistent/script'"),
+    named("handler-behaviour", 18, "'kill -9 $$'", "'4:kill'"),
+    named("handler-behaviour", 18, "'sleep 1.5; echo late'", "'14:sleep'"),
+    named("handler-behaviour", 18, "'echo out; exit 1'", "'16:echo'"),
     dumped("[{INTERVAL}][G] 'serf-agent.runtime.malloc_count': {F}\n", NO_COLLECTOR),
     dumped("[{INTERVAL}][G] 'serf-agent.runtime.free_count': {F}\n", NO_COLLECTOR),
     dumped("[{INTERVAL}][G] 'serf-agent.runtime.heap_objects': {F}\n", NO_COLLECTOR),
@@ -248,10 +257,51 @@ const RUNNING: &str = "==> Starting Serf agent...
     {TS} [INFO] agent: Received event: member-join
 ";
 
-/// A handler's command line in `info`.
-const fn hidden(step: usize, from: &'static str, to: &'static str) -> Difference {
-    let reason = "what follows an equals sign may be a secret";
-    Difference { case: "info", step, from, to, exit: None, reason }
+/// The handlers in `info`, as Serf shows them and as this project's program does.
+const HANDLERS: &str = r#"	query:bin = printf "\377\376"
+	query:echo = cat
+	query:fail = echo x; exit 3
+	query:html = printf "<a href=\"x\">&</a>"
+	query:load = echo 0.5
+	query:multi = printf "a\nb\n"
+	query:noout = true
+"#;
+const HANDLER_NAMES: &str = "	query:bin = 6:printf
+	query:echo = 7:cat
+	query:fail = 4:echo
+	query:html = 5:printf
+	query:load = 1:echo
+	query:multi = 2:printf
+	query:noout = 3:true
+";
+const HANDLERS_IN_JSON: &str = r#"
+    "query:bin": "printf \"\\377\\376\"",
+    "query:echo": "cat",
+    "query:fail": "echo x; exit 3",
+    "query:html": "printf \"\u003ca href=\\\"x\\\"\u003e\u0026\u003c/a\u003e\"",
+    "query:load": "echo 0.5",
+    "query:multi": "printf \"a\\nb\\n\"",
+    "query:noout": "true"
+"#;
+const HANDLER_NAMES_IN_JSON: &str = r#"
+    "query:bin": "6:printf",
+    "query:echo": "7:cat",
+    "query:fail": "4:echo",
+    "query:html": "5:printf",
+    "query:load": "1:echo",
+    "query:multi": "2:printf",
+    "query:noout": "3:true"
+"#;
+
+/// A handler's position and program in the place of its command line.
+const fn named(
+    case: &'static str,
+    step: usize,
+    from: &'static str,
+    to: &'static str,
+) -> Difference {
+    let reason = "any argument or setting of a script may be a secret";
+    Difference { case, step, from, to, exit: None, reason }
 }
 
 /// A syntax error in JSON, which `serde_json` words and locates.

@@ -61,9 +61,7 @@ fn the_log_says_what_a_failed_script_complained_of() {
         "[ERR] agent: The failed script wrote: no such config\n\\u001b[2Jsecond\n",
     );
     agent.does(&["event", "y"]);
-    agent
-        .process
-        .wait_for_stdout("[ERR] agent: Error invoking script 'kill -9 $$': signal: killed\n");
+    agent.process.wait_for_stdout("[ERR] agent: Error invoking script '2:kill': signal: killed\n");
 }
 
 #[test]
@@ -118,9 +116,9 @@ fn a_setting_in_a_handler_s_line_reaches_only_the_script() {
     let log = agent.process.wait_for_stdout("exit status 3\n");
     assert_eq!(world.read("got"), "hush\n");
     for text in [log, agent.does(&["info"])] {
-        assert!(text.contains("TOKEN=<hidden> echo") && !text.contains("hush"), "{text}");
+        assert!(text.contains("1:echo") && !text.contains("hush"), "{text}");
     }
     let refused = world.agent(Kind::Ours, "b").handler("TOKEN=hush x.sh").run();
     let said = format!("{refused:?}");
-    assert!(said.contains("invoking 'TOKEN=<hidden> x.sh'") && !said.contains("hush"), "{said}");
+    assert!(said.contains("Event 'TOKEN' in handler 1") && !said.contains("hush"), "{said}");
 }

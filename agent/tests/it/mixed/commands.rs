@@ -106,6 +106,8 @@ fn is_comparable(section: &str, key: &str) -> bool {
     match section {
         "runtime" => matches!(key, "os" | "arch" | "cpu_count"),
         "serf" => matches!(key, "encrypted" | "failed" | "left" | "members" | "coordinate_resets"),
+        // Serf shows a handler's command line, and Uwasa its position and its program.
+        "event_handlers" => false,
         _ => true,
     }
 }

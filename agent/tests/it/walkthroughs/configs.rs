@@ -27,10 +27,7 @@ fn an_agent_reads_a_folder_of_configuration() {
     assert!(agent.process.stdout().contains("    Join completed. Synced with 1 initial agents\n"));
     host.sees_tags("configured", &[("role", "web"), ("dc", "west")]);
     let info = agent.does(&["info"]);
-    assert!(
-        info.contains("event_handlers:\n\tuser: = true\n") || info.contains("\tuser = true\n"),
-        "{info}"
-    );
+    assert!(info.contains("event_handlers:\n\tuser: = 1:true\n"), "{info}");
 
     // New tags, and a reload.
     world.write("serf.d/20-site.json", r#"{"tags": {"dc": "north", "rack": "1"}}"#);

@@ -153,7 +153,14 @@ fn attempt(group: &'static Group, private: bool) -> Result<(), Failed> {
 }
 
 fn recorded() -> Recorded {
-    serde_json::from_str(include_str!("../../data/rpc.json")).unwrap()
+    let mut text = include_str!("../../data/rpc.json").to_owned();
+    if is_ours() {
+        // `stats` has a handler's position and program in the place of its command line. These are the strings in Msgpack.
+        let hex =
+            |it: &[u8]| it.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat();
+        text = text.replace(&hex(b"\xa9echo 0.42"), &hex(b"\xa61:echo"));
+    }
+    serde_json::from_str(&text).unwrap()
 }
 
 impl Group {
