@@ -1,7 +1,10 @@
 //! Command lines that Go's flag grammar accepts, but reads otherwise than they were meant.
 //!
 //! Serf runs them: `serf query restart -node=n2` restarts every member, and `serf leave n2` stops the local agent. They are refused
-//! here. No error shows a value, because it may be a key or a token.
+//! here. Last words that lose no flag only get a warning, because a start script with `-join $SEEDS` may have worked for years. No
+//! message shows a value, because it may be a key or a token.
+
+use std::fmt;
 
 use clap::Command;
 
@@ -11,7 +14,38 @@ use crate::go::flags::{Split, Value, is_dash};
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Arguments {
     Taken,
-    None,
+    /// Serf ignores them, and the command does no harm without them.
+    Ignored,
+    /// The command changes something, and without them it would change the wrong thing.
+    Refused,
+}
+
+/// The flags that name configuration files. Any setting may be in a file that is not read, even the gossip key.
+const CONFIG_FLAGS: [&str; 2] = ["config-file", "config-dir"];
+
+/// The warning about last words that a command ignores.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Unused {
+    count: usize,
+    /// The last flag before them.
+    flag: Option<String>,
+}
+
+impl fmt::Display for Unused {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let words = if self.count == 1 { "word" } else { &format!("{} words", self.count) };
+        match &self.flag {
+            Some(flag) => write!(
+                f,
+                "Ignoring the last {words} of the command line, after the flag -{flag}. Repeat a flag for each of its values, and quote \
+                 values with spaces"
+            ),
+            None => write!(
+                f,
+                "Ignoring the last {words} of the command line: this command takes only flags"
+            ),
+        }
+    }
 }
 
 /// Why a command line is refused.
@@ -37,14 +71,22 @@ pub(crate) enum Misread {
          values, and quote values with spaces. Commands address another agent with -rpc-addr"
     )]
     Ignored { command: String, place: usize },
+    #[error(
+        "-{0} is empty, so the word after it would be ignored. Write -{0}=VALUE without a space"
+    )]
+    DetachedValue(String),
 }
 
-/// Checks words that [`parse`](crate::go::flags::parse) has accepted.
+/// Checks words that [`parse`](crate::go::flags::parse) has accepted, and returns the warning about them, if any.
 ///
 /// # Errors
 ///
 /// The command would not do what the words say.
-pub(crate) fn check(command: &Command, takes: Arguments, words: &[String]) -> Result<(), Misread> {
+pub(crate) fn check(
+    command: &Command,
+    takes: Arguments,
+    words: &[String],
+) -> Result<Option<Unused>, Misread> {
     let split = Split::of(command, words);
     for &(flag, value) in &split.flags {
         if let Value::NextWord(word) = value
@@ -68,7 +110,7 @@ pub(crate) fn check(command: &Command, takes: Arguments, words: &[String]) -> Re
             let is_name = takes == Arguments::Taken && rest.is_empty();
             match (takes, boolean(next).filter(|_| !is_name || next == "true" || next == "false")) {
                 // The switch is on, as the word says, and the word has no other meaning.
-                (Arguments::None, Some(true)) => arguments = rest,
+                (Arguments::Ignored | Arguments::Refused, Some(true)) => arguments = rest,
                 (_, Some(_)) => return Err(Misread::DetachedSwitch(switch.to_owned())),
                 (_, None) => {}
             }
@@ -76,13 +118,28 @@ pub(crate) fn check(command: &Command, takes: Arguments, words: &[String]) -> Re
     }
     // A script that quotes an empty variable passes an empty word.
     let first = arguments.iter().position(|word| !word.is_empty());
-    match (takes, first) {
-        (Arguments::None, Some(at)) => Err(Misread::Ignored {
-            command: command.get_name().to_owned(),
-            place: words.len() - arguments.len() + at + 1,
-        }),
-        (Arguments::None, None) | (Arguments::Taken, _) => Ok(()),
+    let Some(first) = first.filter(|_| takes != Arguments::Taken) else { return Ok(None) };
+    let last_flag = split.flags.last().map(|&(flag, value)| (flag, value.text()));
+    if let Some((flag, "")) = last_flag {
+        return Err(Misread::DetachedValue(flag.to_owned()));
     }
+    // After `-tag dc=east`, the word `role=web` is a further tag, and not the flag `-role` without its dash.
+    let follows_pair = last_flag.is_some_and(|(_, value)| value.contains('='));
+    let may_be_flag = |word: &String| match word.strip_prefix(is_dash) {
+        Some(name) => name.trim_start_matches(is_dash).starts_with(char::is_alphabetic),
+        None => {
+            !follows_pair && word.contains('=') && flag_in(command, &format!("-{word}")).is_some()
+        }
+    };
+    if takes == Arguments::Refused
+        || last_flag.is_some_and(|(flag, _)| CONFIG_FLAGS.contains(&flag))
+        || arguments.iter().any(may_be_flag)
+    {
+        let place = words.len() - arguments.len() + first + 1;
+        return Err(Misread::Ignored { command: command.get_name().to_owned(), place });
+    }
+    let count = arguments.iter().filter(|word| !word.is_empty()).count();
+    Ok(Some(Unused { count, flag: last_flag.map(|(flag, _)| flag.to_owned()) }))
 }
 
 /// What a word says if it is meant as the value of a switch.
@@ -109,15 +166,16 @@ mod tests {
     use super::*;
     use crate::go::flags::{list, switch};
 
-    fn checked(takes: Arguments, line: &str) -> Result<(), Misread> {
-        let command = Command::new("test").arg(list("node")).arg(switch("quiet"));
+    fn checked(takes: Arguments, line: &str) -> Result<Option<Unused>, Misread> {
+        let command =
+            Command::new("test").args(["node", "config-file"].map(list)).arg(switch("quiet"));
         check(&command, takes, &line.split(' ').map(str::to_owned).collect::<Vec<_>>())
     }
 
     #[test]
     fn a_flag_is_never_dropped_or_taken_for_an_argument() {
         let (node, quiet) = (|| "node".to_owned(), || "quiet".to_owned());
-        for takes in [Arguments::Taken, Arguments::None] {
+        for takes in [Arguments::Taken, Arguments::Ignored, Arguments::Refused] {
             for (line, error) in [
                 ("restart -node=n2", Misread::Late(node())),
                 ("restart -nodes=n2", Misread::Late(node())),
@@ -138,17 +196,46 @@ mod tests {
     }
 
     #[test]
-    fn a_command_without_arguments_ignores_no_word() {
+    fn a_command_that_changes_something_ignores_no_word() {
         for (line, place) in [("n2", 1), ("-node a b", 3), ("-quiet true n2", 3), ("-- n2", 2)] {
             let error = Misread::Ignored { command: "test".to_owned(), place };
-            assert_eq!(checked(Arguments::None, line), Err(error), "{line}");
+            assert_eq!(checked(Arguments::Refused, line), Err(error), "{line}");
+        }
+    }
+
+    #[test]
+    fn last_words_that_lose_no_flag_get_a_warning() {
+        for (line, count, flag) in [
+            ("n2", 1, None),
+            ("-node a b", 1, Some("node")),
+            ("-node=a b  c -5", 3, Some("node")),
+            ("-node a=b node=c", 1, Some("node")),
+            ("-config-file a -quiet true n2", 1, Some("quiet")),
+        ] {
+            let unused = Unused { count, flag: flag.map(str::to_owned) };
+            assert_eq!(checked(Arguments::Ignored, line), Ok(Some(unused)), "{line}");
+        }
+    }
+
+    #[test]
+    fn last_words_that_may_lose_a_setting_are_refused() {
+        let ignored = |place| Misread::Ignored { command: "test".to_owned(), place };
+        for (line, error) in [
+            ("-node= a", Misread::DetachedValue("node".to_owned())),
+            ("-node  a", Misread::DetachedValue("node".to_owned())),
+            ("-config-file a b", ignored(3)),
+            ("-node a b -qiuet", ignored(3)),
+            ("-- -quiet", ignored(2)),
+            ("-quiet node=a", ignored(2)),
+        ] {
+            assert_eq!(checked(Arguments::Ignored, line), Err(error), "{line}");
         }
     }
 
     #[test]
     fn what_only_resembles_a_mistake_is_accepted() {
         for line in ["-quiet true", "-quiet 1", "-node a ", "-node=-quiet", "-node -5", "--"] {
-            assert_eq!(checked(Arguments::None, line), Ok(()), "{line}");
+            assert_eq!(checked(Arguments::Refused, line), Ok(None), "{line}");
         }
         for line in [
             "-- restart -node=n2",
@@ -161,7 +248,7 @@ mod tests {
             "-quiet -- true",
             "-quiet=false true",
         ] {
-            assert_eq!(checked(Arguments::Taken, line), Ok(()), "{line}");
+            assert_eq!(checked(Arguments::Taken, line), Ok(None), "{line}");
         }
     }
 }

@@ -102,10 +102,14 @@ impl<'a> Call<'a> {
             ExitCode::FAILURE
         });
         let matches = matches.and_then(|matches| {
-            misread.map(|()| matches).map_err(|error| {
+            let unused = misread.map_err(|error| {
                 print_error(&format!("Error: {error}\n"));
                 ExitCode::FAILURE
-            })
+            })?;
+            if let Some(unused) = unused {
+                print_error(&format!("Warning: {unused}\n"));
+            }
+            Ok(matches)
         });
         // Before the command runs, because some never end.
         hints.iter().for_each(Hint::print);

@@ -42,11 +42,15 @@ impl Entry {
         help: Help,
         run: fn(&Call<'_>) -> ExitCode,
     ) -> Self {
-        Self { name, synopsis, help, run, serf: true, arguments: Arguments::None }
+        Self { name, synopsis, help, run, serf: true, arguments: Arguments::Ignored }
     }
 
     const fn with_arguments(self) -> Self {
         Self { arguments: Arguments::Taken, ..self }
+    }
+
+    const fn refusing_arguments(self) -> Self {
+        Self { arguments: Arguments::Refused, ..self }
     }
 
     const fn beyond_serf(self) -> Self {
@@ -86,13 +90,15 @@ pub(super) static ENTRIES: &[Entry] = &[
         "Manipulate the internal encryption keyring used by Serf",
         help::KEYS,
         keys::run,
-    ),
+    )
+    .refusing_arguments(),
     Entry::new(
         "leave",
         "Gracefully leaves the Serf cluster and shuts down",
         help::LEAVE,
         leave::run,
-    ),
+    )
+    .refusing_arguments(),
     Entry::new(
         "manual",
         "Prints the manual page, or completions for a shell",
@@ -112,7 +118,8 @@ pub(super) static ENTRIES: &[Entry] = &[
         .beyond_serf(),
     Entry::new("swarm", "Runs a cluster of many agents on this machine", help::SWARM, swarm::run)
         .beyond_serf(),
-    Entry::new("tags", "Modify tags of a running Serf agent", help::TAGS, tags::run),
+    Entry::new("tags", "Modify tags of a running Serf agent", help::TAGS, tags::run)
+        .refusing_arguments(),
     Entry::new("version", "Prints the Serf version", help::VERSION, version::run),
     Entry::new("why", "Explains the agent's view of a member", help::WHY, why::run)
         .with_arguments()

@@ -9,7 +9,7 @@ use crate::driver::FlightSettings;
 use crate::go::duration;
 use crate::go::flags::{DURATION, FlagError, hints, integer, list, parse, switch, text, undefined};
 use crate::hint::Hint;
-use crate::misread::{self, Arguments};
+use crate::misread::{self, Arguments, Unused};
 
 /// What the command line says.
 #[derive(Debug)]
@@ -21,6 +21,7 @@ pub(super) struct Flags {
     pub(super) flight: Option<FlightSettings>,
     /// Values that parse as flags but not as what they stand for: Serf's text for each.
     pub(super) problems: Vec<String>,
+    pub(super) unused: Option<Unused>,
     pub(super) hints: Vec<Hint>,
 }
 
@@ -48,8 +49,10 @@ fn command() -> Command {
 /// Go's text for the first word that is no flag of the agent.
 pub(super) fn read(words: &[String]) -> Result<Flags, FlagError> {
     let matches = parse(command(), words)?;
-    let misread = misread::check(&command(), Arguments::None, words);
-    let mut problems = Vec::from_iter(misread.err().map(|error| format!("Error: {error}")));
+    let (unused, mut problems) = match misread::check(&command(), Arguments::Ignored, words) {
+        Ok(unused) => (unused, Vec::new()),
+        Err(error) => (None, vec![format!("Error: {error}")]),
+    };
     let mut config = plain_flags(&matches);
     for tag in many(&matches, "tag") {
         match tag.split_once('=') {
@@ -78,7 +81,14 @@ pub(super) fn read(words: &[String]) -> Result<Flags, FlagError> {
     let flight = FlightSettings::new(&one(&matches, "flight-recorder"), size, secrets);
     let flight =
         flight.map_err(|error| problems.push(format!("Error: {error}"))).unwrap_or_default();
-    Ok(Flags { config, paths: paths(&matches), flight, problems, hints: hints(&command(), words) })
+    Ok(Flags {
+        config,
+        paths: paths(&matches),
+        flight,
+        problems,
+        unused,
+        hints: hints(&command(), words),
+    })
 }
 
 /// The remedies for words that [`read`] refuses. A configuration key is a likelier mistake than a slip of the finger.

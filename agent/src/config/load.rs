@@ -65,6 +65,7 @@ pub(crate) fn load(words: &[String], interfaces: &Interfaces) -> Result<Loaded, 
         return Err(LoadError::Problems(problems, hints));
     }
     warnings.extend(settle(&mut config));
+    warnings.extend(flags.unused.map(|unused| format!("Warning: {unused}")));
     Ok(Loaded { config, handlers, flight: flags.flight, warnings, hints })
 }
 

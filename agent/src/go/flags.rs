@@ -152,7 +152,7 @@ pub(crate) enum Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    fn text(self) -> &'a str {
+    pub(crate) fn text(self) -> &'a str {
         match self {
             Self::Attached(text) | Self::NextWord(text) => text,
             Self::Omitted => "true",

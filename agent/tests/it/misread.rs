@@ -28,6 +28,9 @@ fn a_misread_command_line_is_refused_without_showing_a_value() {
         ("agent -profile=none -rejoin true -encrypt=hush", "-encrypt follows an argument"),
         ("agent -profile=none -rejoin false", "Write -rejoin=true or -rejoin=false"),
         ("agent -profile=none stray -encrpyt=hush", "ignore word 2 after \"agent\""),
+        ("agent -profile=none -encrypt= hush", "-encrypt is empty"),
+        ("agent -profile=none -config-dir /dev hush", "ignore word 4 after \"agent\""),
+        ("keys -install hush1 hush2", "ignore word 3 after \"keys\""),
     ] {
         let output = serf(&rpc, line);
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -36,6 +39,18 @@ fn a_misread_command_line_is_refused_without_showing_a_value() {
     }
     let members = String::from_utf8(serf(&rpc, "members").stdout).expect("UTF-8");
     assert!(members.contains("alive") && !members.contains("role=web"), "{members}");
+}
+
+#[test]
+fn a_last_word_that_loses_no_flag_gets_a_warning_that_does_not_show_it() {
+    let world = World::new(Wire::Plain);
+    let agent = world.agent(Ours, "a").with("-tag=role=web").with("hush").start();
+    let log = agent.process.wait_for_stdout("after the flag -tag");
+    let members = serf(&agent.rpc.to_string(), "members -status alive hush");
+    let warning = String::from_utf8_lossy(&members.stderr);
+    assert!(String::from_utf8_lossy(&members.stdout).contains("role=web"), "{members:?}");
+    assert!(members.status.success() && warning.contains("after the flag -status"), "{warning}");
+    assert!(!log.contains("hush") && !warning.contains("hush"), "{log}{warning}");
 }
 
 #[test]

@@ -42,7 +42,7 @@ enum Retyped {
     Separated,
 }
 
-/// The steps whose command lines this project's program refuses, as `it/misread.rs` tests. They are replayed as Serf has read them.
+/// The steps whose command lines this project's program refuses or warns of, as `it/misread.rs` tests. They are replayed as Serf has read them.
 const RETYPED: [(&str, usize, Retyped); 11] = [
     ("agent-banner", 14, Retyped::Without(3)),
     ("event", 6, Retyped::Separated),
