@@ -1,5 +1,6 @@
 //! A TOML document as a tree in which every value knows where it was written, with `--set` changes applied.
 
+mod odd_spaces;
 mod write;
 
 use toml::Spanned;
@@ -78,6 +79,9 @@ const SYNTAX_SHOWN: usize = 10;
 pub(super) fn read(text: &str, problems: &mut Problems<'_>) -> Option<Item> {
     let lines = Lines::new(text);
     let (root, errors) = DeTable::parse_recoverable(text);
+    if !errors.is_empty() && odd_spaces::report(text, &lines, problems) {
+        return None;
+    }
     let place =
         |error: &toml::de::Error| lines.place(text, error.span().map_or(0, |span| span.start));
     for error in errors.iter().take(SYNTAX_SHOWN) {
@@ -320,6 +324,20 @@ mod tests {
         let (root, _) = apply("nodes = { count = 52, name = \"h{n}\" }\n", "nodes=100");
         assert!(matches!(find(&root, &["nodes", "count"]), Value::Integer(100)));
         assert!(matches!(find(&root, &["nodes", "name"]), Value::String(_)));
+    }
+
+    #[test]
+    fn a_no_break_space_is_named_unless_it_is_in_a_string_or_a_comment() {
+        let errors = |text| {
+            let mut problems = Problems::new(Path::new("x.toml"), &[]);
+            assert!(read(text, &mut problems).is_none());
+            problems.into_errors(&|_, _| None).messages
+        };
+        let found =
+            errors("title = 'a\u{a0}b' # \u{a0}\nnodes\u{a0}=\u{a0}3\n\u{a0}\u{a0}seeds = 1\n");
+        assert_eq!(found.len(), 2, "{found:?}");
+        assert!(found[0].contains("2:6: not valid TOML: this is a no-break space"), "{found:?}");
+        assert!(!errors("title = 'a\u{a0}b' x\n").concat().contains("no-break"));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use serde_json::{Deserializer, Value};
 pub fn first_value(text: &str) -> Result<Value, String> {
     let first = Deserializer::from_str(text).into_iter().next();
     // Go's message for a text without any value.
-    first.ok_or("EOF")?.map_err(|error| error.to_string())
+    first.ok_or("EOF")?.map_err(|error| explain(&error, text))
 }
 
 /// Reads a text that is exactly one value.
@@ -19,7 +19,24 @@ pub fn first_value(text: &str) -> Result<Value, String> {
 ///
 /// The syntax error, with its position.
 pub fn document(text: &str) -> Result<Value, String> {
-    serde_json::from_str(text).map_err(|error| error.to_string())
+    serde_json::from_str(text).map_err(|error| explain(&error, text))
+}
+
+/// The error, and its cause if the parser has stopped at a comment or at a character that looks like a space.
+fn explain(error: &serde_json::Error, text: &str) -> String {
+    let message = error.to_string();
+    let line = text.split('\n').nth(error.line().saturating_sub(1));
+    // The column counts bytes from 1.
+    let rest = line.and_then(|it| it.get(error.column().checked_sub(1)?..));
+    // An invalid escape stops the parser inside a string, where these characters are only text.
+    let cause = match rest.filter(|_| !message.contains("escape")).unwrap_or_default() {
+        rest if rest.starts_with("//") || rest.starts_with("/*") || rest.starts_with('#') => {
+            ": JSON has no comments, so remove this one"
+        }
+        rest if rest.starts_with('\u{a0}') => ": replace this no-break space by an ordinary one",
+        _ => "",
+    };
+    message + cause
 }
 
 /// Go's name for the kind of a value in `json: cannot unmarshal KIND into …`.
@@ -52,6 +69,24 @@ mod tests {
         let error = first_value("{\n  \"a\": 1, b\n}").unwrap_err();
         assert_eq!(error, "key must be a string at line 2 column 11");
         assert_eq!(first_value(" \n").unwrap_err(), "EOF");
+    }
+
+    #[test]
+    fn a_comment_and_a_no_break_space_are_named() {
+        for (text, cause) in [
+            ("// Seeds\n{}", "JSON has no comments"),
+            ("{\r\n  \"噂\": 1, // Seeds\r\n}", "JSON has no comments"),
+            ("{\"a\": [1 /* two */]}", "JSON has no comments"),
+            ("{\n# Seeds\n}", "JSON has no comments"),
+            ("{\"a\":\u{a0}1}", "no-break space"),
+        ] {
+            for error in [first_value(text), document(text)].map(Result::unwrap_err) {
+                assert!(error.contains(cause), "{text}: {error}");
+            }
+        }
+        for text in [r#"{"a": "http://b" 1}"#, r##"{"a": "\#"}"##] {
+            assert!(!first_value(text).unwrap_err().contains("comment"), "{text}");
+        }
     }
 
     /// Go reads a lone surrogate as U+FFFD, which would change a name or a tag silently.
