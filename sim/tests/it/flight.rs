@@ -103,6 +103,15 @@ fn a_recording_of_format_2_is_explained_by_another_build_without_its_inputs() {
 }
 
 #[test]
+fn a_recording_of_release_0_2_0_is_explained() {
+    let (said, summary) = replay(&folder("files-flight-0.2.0"), "recording-0.2.0");
+    for (member, cause) in [("web2", "left"), ("web3", "process_down")] {
+        let found = about(&summary["members"], member).next().expect(member);
+        assert_eq!(found["cause"], cause, "{said}");
+    }
+}
+
+#[test]
 fn a_recording_of_the_same_build_is_run_again() {
     let dir = folder("files-flight-own");
     let mut options = RecorderOptions::default();
