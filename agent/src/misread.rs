@@ -23,6 +23,9 @@ pub(crate) enum Arguments {
 /// The flags that name configuration files. Any setting may be in a file that is not read, even the gossip key.
 const CONFIG_FLAGS: [&str; 2] = ["config-file", "config-dir"];
 
+/// An agent that has lost one of these flags runs without its protection.
+const PROTECTING_FLAGS: [&str; 3] = ["encrypt", "keyring-file", "rpc-auth"];
+
 /// The warning about last words that a command ignores.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Unused {
@@ -123,23 +126,34 @@ pub(crate) fn check(
     if let Some((flag, "")) = last_flag {
         return Err(Misread::DetachedValue(flag.to_owned()));
     }
-    // After `-tag dc=east`, the word `role=web` is a further tag, and not the flag `-role` without its dash.
     let follows_pair = last_flag.is_some_and(|(_, value)| value.contains('='));
-    let may_be_flag = |word: &String| match word.strip_prefix(is_dash) {
-        Some(name) => name.trim_start_matches(is_dash).starts_with(char::is_alphabetic),
-        None => {
-            !follows_pair && word.contains('=') && flag_in(command, &format!("-{word}")).is_some()
-        }
-    };
     if takes == Arguments::Refused
         || last_flag.is_some_and(|(flag, _)| CONFIG_FLAGS.contains(&flag))
-        || arguments.iter().any(may_be_flag)
+        || hides_flag(command, arguments, follows_pair)
     {
         let place = words.len() - arguments.len() + first + 1;
         return Err(Misread::Ignored { command: command.get_name().to_owned(), place });
     }
     let count = arguments.iter().filter(|word| !word.is_empty()).count();
     Ok(Some(Unused { count, flag: last_flag.map(|(flag, _)| flag.to_owned()) }))
+}
+
+/// Whether one of the last words was probably meant as a flag. `follows_pair`: the value before them is such as `dc=east`.
+fn hides_flag(command: &Command, words: &[String], follows_pair: bool) -> bool {
+    words.iter().enumerate().any(|(at, word)| {
+        // Pasted text has no-break spaces, and lines that were joined keep their backslash.
+        let word = word.trim_start_matches(|c: char| c.is_whitespace() || c == '\\');
+        if let Some(name) = word.strip_prefix(is_dash) {
+            return name.trim_start_matches(is_dash).starts_with(char::is_alphabetic);
+        }
+        let Some(flag) = flag_in(command, &format!("-{word}")) else { return false };
+        if word.contains('=') {
+            // After `-tag dc=east`, the word `role=web` is a further tag, and not the flag `-role` without its dash.
+            !follows_pair || PROTECTING_FLAGS.contains(&flag.as_str())
+        } else {
+            at + 1 < words.len()
+        }
+    })
 }
 
 /// What a word says if it is meant as the value of a switch.
@@ -167,8 +181,9 @@ mod tests {
     use crate::go::flags::{list, switch};
 
     fn checked(takes: Arguments, line: &str) -> Result<Option<Unused>, Misread> {
-        let command =
-            Command::new("test").args(["node", "config-file"].map(list)).arg(switch("quiet"));
+        let command = Command::new("test")
+            .args(["node", "config-file", "encrypt"].map(list))
+            .arg(switch("quiet"));
         check(&command, takes, &line.split(' ').map(str::to_owned).collect::<Vec<_>>())
     }
 
@@ -200,6 +215,19 @@ mod tests {
         for (line, place) in [("n2", 1), ("-node a b", 3), ("-quiet true n2", 3), ("-- n2", 2)] {
             let error = Misread::Ignored { command: "test".to_owned(), place };
             assert_eq!(checked(Arguments::Refused, line), Err(error), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_key_whose_flag_has_lost_its_dash_or_gained_a_space_is_not_ignored() {
+        for line in [
+            "-node a \u{a0}-encrypt=k",
+            "-node a \\-encrypt=k",
+            "-node a encrypt k",
+            "-node a=b encrypt=k",
+        ] {
+            let error = Misread::Ignored { command: "test".to_owned(), place: 3 };
+            assert_eq!(checked(Arguments::Ignored, line), Err(error), "{line}");
         }
     }
 

@@ -39,10 +39,10 @@ impl Script {
 
 /// The first word of a command line that is not `NAME=value`.
 pub(super) fn program(line: &str) -> &str {
-    let is_name = |it: &str| it.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    let is_setting = |word: &str| word.split_once('=').is_some_and(|(name, _)| is_name(name));
+    // A malformed name counts too, because the value may still be a secret.
+    let is_setting = |word: &str| word.split_once('=').is_some_and(|(name, _)| !name.contains('/'));
     let mut quoting = Quoting::default();
-    let mut words = line.split(|c| quoting.ends_word(c));
+    let mut words = line.split(|c| quoting.ends_word(c)).map(|it| it.trim_start_matches("\\\n"));
     words.find(|word| !word.is_empty() && !is_setting(word)).unwrap_or_default()
 }
 
@@ -121,6 +121,8 @@ mod tests {
             ("A=$(echo \"a )\" hush) B=`echo hush` x", "x"),
             ("A=${B:-a hush} B=(a hush) x", "x"),
             ("A=hush;mysql -phush", "mysql"),
+            ("MY-TOKEN=hush x", "x"),
+            ("A=hush \\\n  x", "x"),
             ("(A=hush x)", "x"),
             ("x<<<hush", "x"),
             ("export A=hush; x", "export"),
