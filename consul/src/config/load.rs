@@ -42,10 +42,11 @@ pub(crate) fn load(args: &[String]) -> Result<Loaded, LoadError> {
 
 /// Merges the files and the settings that override them, and checks the result.
 fn build(
-    files: Vec<(PathBuf, RawConfig)>,
-    later: RawConfig,
+    mut files: Vec<(PathBuf, RawConfig)>,
+    mut later: RawConfig,
     warnings: &mut Vec<Warning>,
 ) -> Result<Config, ConfigError> {
+    package::ignore_empty_keys(files.iter_mut().map(|(_, raw)| raw).chain([&mut later]).collect());
     let overridden = package::overridden(&files);
     let has_package_key = package::supplies_key(files.iter().map(|(_, raw)| raw).chain([&later]));
     let mut raw = RawConfig::of_files(files.into_iter().map(|(_, raw)| raw));

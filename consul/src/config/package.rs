@@ -16,6 +16,15 @@ const SETTINGS: [(&str, &str); 4] = [
     (key!("bootstrap_expect"), "consul.json"),
 ];
 
+/// A template writes an empty `encrypt` for a variable that is not set. That must not switch off the encryption of the package's key.
+pub(super) fn ignore_empty_keys(sources: Vec<&mut RawConfig>) {
+    if sources.iter().any(|raw| raw.is_package_defaults() && raw.has(key!("encrypt"))) {
+        for raw in sources.into_iter().filter(|raw| raw.text(key!("encrypt")).is_empty()) {
+            raw.retain(|name| name != key!("encrypt"));
+        }
+    }
+}
+
 /// Whether nothing but the package's defaults sets `encrypt`. `sources` are all files and flags.
 pub(super) fn supplies_key<'a>(sources: impl Iterator<Item = &'a RawConfig>) -> bool {
     let mut with_key = sources.filter(|raw| raw.has(key!("encrypt"))).peekable();
@@ -36,4 +45,22 @@ pub(super) fn overridden(files: &[(PathBuf, RawConfig)]) -> Vec<Warning> {
         }
     }
     warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::load;
+
+    #[test]
+    fn an_empty_key_does_not_switch_off_the_encryption_of_the_package() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let key = "A".repeat(43) + "=";
+        let package = format!(r#"{{"package_defaults": true, "encrypt": "{key}"}}"#);
+        for (name, text) in [("encrypt.json", &*package), ("z.hcl", r#"encrypt = """#)] {
+            std::fs::write(dir.path().join(name), text).expect("a file");
+        }
+        let words = ["-dev".to_owned(), format!("-config-dir={}", dir.path().display())];
+        let config = load(&words).expect("a configuration").config;
+        assert!(config.has_package_key && config.raw.text("encrypt") == key);
+    }
 }

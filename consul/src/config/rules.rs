@@ -45,12 +45,10 @@ pub(super) fn check(
     let mut ports = ports(&raw)?;
     let (bind, clients) = (bind(&raw, dev)?, clients(&raw)?);
     let http = listen_addresses(&raw, key!("addresses.http"), &clients)?;
-    let has_http =
-        ports.http > 0 || http.iter().any(|address| matches!(address, ListenAddress::Path(_)));
     let tls = PortTls::https(&raw);
     let has_certificate = tls.has_certificate() || !server && raw.is(key!("auto_encrypt.tls"));
     // Consul's Go test helper sets the port without a certificate.
-    if !has_certificate && tls.verify_incoming.is_none() && has_http {
+    if !has_certificate && tls.verify_incoming.is_none() && has_http(ports.http > 0, &http) {
         ports.https = 0;
     }
     // The addresses of a disabled port are ignored.
@@ -94,6 +92,11 @@ pub(super) fn check(
     };
     protection::check(&config)?;
     Ok(Config { notes: notes::notes(&config), ..config })
+}
+
+/// Whether plain HTTP is served, on a port or on a Unix socket.
+fn has_http(has_port: bool, addresses: &[ListenAddress]) -> bool {
+    has_port || addresses.iter().any(|address| matches!(address, ListenAddress::Path(_)))
 }
 
 /// The addresses that templates select from.

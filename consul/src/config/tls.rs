@@ -94,7 +94,8 @@ impl PortTls {
         named.into_iter().map(|(_, path)| path).filter(|path| !path.is_empty())
     }
 
-    /// Takes the settings that decide who is trusted from `running`. Returns the keys that had another value.
+    /// Takes the settings that decide who is trusted from `running`, and its certificate if these settings name none. Returns the keys
+    /// that had another value.
     pub(crate) fn keep_trust(&mut self, running: &Self) -> Vec<&'static str> {
         let mut changed = Vec::new();
         for (new, old) in
@@ -102,6 +103,11 @@ impl PortTls {
         {
             changed.extend((new.1 != old.1).then_some(new.0));
             new.clone_from(old);
+        }
+        if running.has_certificate() && !self.has_certificate() {
+            changed.push(running.cert_file.0);
+            self.cert_file.clone_from(&running.cert_file);
+            self.key_file.clone_from(&running.key_file);
         }
         for (new, old) in [
             (&mut self.verify_incoming, running.verify_incoming),

@@ -3,6 +3,7 @@
 //! The files are read at intervals, and compared by content. That treats every way to replace a file alike, such as a rename, a copy
 //! that keeps the time, or the swap of a symbolic link in a parent directory. Notifications of the system would follow the old file.
 
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -79,7 +80,8 @@ impl FileChanges {
 const ALL: Select = Select::Matching(|_| true);
 
 fn tls_paths(config: &Config) -> Vec<String> {
-    config.rpc_tls.paths().chain(config.https_tls.paths()).cloned().collect()
+    let paths = BTreeSet::from_iter(config.rpc_tls.paths().chain(config.https_tls.paths()));
+    paths.into_iter().cloned().collect()
 }
 
 /// The hash of the configuration files that the command line names.

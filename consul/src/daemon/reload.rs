@@ -95,6 +95,7 @@ impl Reloader {
     /// Reads all files. With `kept`, the settings that decide who is trusted stay as they are there.
     async fn read(&self, kept: Option<[PortTls; 2]>) -> Result<Read, DaemonError> {
         let (words, tls) = (self.words.clone(), self.agent.tls.settings());
+        let log = tracing::dispatcher::get_default(Clone::clone);
         let read = spawn_blocking(move || {
             let mut config = load(&words)?.config;
             if let Some([rpc, https]) = &kept {
@@ -103,7 +104,15 @@ impl Reloader {
                 let keys = BTreeSet::from_iter(keys);
                 config.notes.extend(keys.into_iter().map(|key| Warning::NeedsReload { key }));
             }
-            Ok(Read { tls: tls.reload(&config)?, dns: dns::Options::read(&config)?, config })
+            let tls = tls.reload(&config).inspect_err(|_| {
+                // The error may name a path that was kept, and that no file names any more.
+                let kept =
+                    config.notes.iter().filter(|it| matches!(it, Warning::NeedsReload { .. }));
+                tracing::dispatcher::with_default(&log, || {
+                    kept.for_each(|note| tracing::warn!(target: "agent", "{note}"));
+                });
+            })?;
+            Ok(Read { tls, dns: dns::Options::read(&config)?, config })
         });
         read.await?
     }

@@ -105,3 +105,14 @@ fn only_an_operators_reload_switches_verification_off() {
     assert_eq!(agent.put("/v1/agent/reload", &Value::Null).status, 200);
     assert!(answers(&agent, dir, false));
 }
+
+#[test]
+fn a_lost_configuration_file_does_not_take_the_certificate_away() {
+    let mut agent = by_https(&Authority::new("ours"), &json!({"auto_reload_config": true}));
+    for key in ["cert_file", "key_file"] {
+        agent.config[key] = Value::Null;
+    }
+    agent.save();
+    wait_for_log(&agent, "cert_file has changed, but takes effect only after `consul");
+    assert!(answers(&agent, agent.dir.path(), false));
+}
