@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks the flight recorder on real `serf` agents, on loopback addresses.
 
-replay  runs small clusters through random faults and commands, and replays every agent's recording
+replay  runs small clusters through random faults and commands, and reads every agent's recording
 cost    runs one cluster in which every other agent is the baseline, and compares CPU time and memory
 """
 
@@ -91,8 +91,8 @@ def disturb(agents: list[Agent], rng: random.Random) -> None:
         agent.tell(act, *words[act])
 
 
-def one_run(args: argparse.Namespace, run: int) -> tuple[int, int, int, list[str]]:
-    """Returns the numbers of recordings, inputs and verdicts, and what went wrong."""
+def one_run(args: argparse.Namespace, run: int) -> tuple[int, int, list[str]]:
+    """Returns the numbers of recordings and verdicts, and what went wrong."""
     rng = random.Random(run)
     with tempfile.TemporaryDirectory() as name:
         home = Path(name)
@@ -109,7 +109,7 @@ def one_run(args: argparse.Namespace, run: int) -> tuple[int, int, int, list[str
             for agent in agents:
                 # `why` waits until the recording is written.
                 agent.tell("why", f"n{agent.ip}")
-        files, inputs, verdicts, wrong = list(home.glob("*.flight*")), 0, 0, []
+        files, verdicts, wrong = list(home.glob("*.flight*")), 0, []
         for file in files:
             line = [args.sim, "replay", str(file), "--out", f"{home}/out"]
             done = subprocess.run(line, capture_output=True, text=True, check=False)
@@ -117,19 +117,18 @@ def one_run(args: argparse.Namespace, run: int) -> tuple[int, int, int, list[str
                 wrong.append(f"run {run}: {done.stdout}{done.stderr}")
                 continue
             summary = json.loads((home / "out" / file.stem / "replay.json").read_text())
-            if not summary["is_replayed"]:
-                wrong.append(f"run {run}: build serf and sim from the same commit")
-            inputs += summary["inputs"]
+            if summary["gaps"]:
+                wrong.append(f"run {run}: {file.name} has gaps")
             verdicts += sum(it["text"] == "failed" for member in summary["members"] for it in member["changes"])
-        return len(files), inputs, verdicts, wrong
+        return len(files), verdicts, wrong
 
 
 def replay(args: argparse.Namespace) -> None:
     with ThreadPoolExecutor(CLUSTERS_AT_ONCE) as pool:
         runs = list(pool.map(lambda run: one_run(args, run), range(args.runs)))
-    wrong = [text for run in runs for text in run[3]]
-    print(f"{len(runs)} runs, {sum(run[0] for run in runs)} recordings, {sum(run[1] for run in runs)} inputs, ", end="")
-    print(f"{sum(run[2] for run in runs)} failure verdicts: {len(wrong)} did not replay")
+    wrong = [text for run in runs for text in run[2]]
+    print(f"{len(runs)} runs, {sum(run[0] for run in runs)} recordings, ", end="")
+    print(f"{sum(run[1] for run in runs)} failure verdicts: {len(wrong)} did not open whole")
     if wrong:
         sys.exit("\n".join(wrong))
 

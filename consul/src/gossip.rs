@@ -9,7 +9,7 @@ pub(crate) use uwasa_agent::agent::AgentHandle as GossipPool;
 use uwasa_agent::agent::Settings;
 use uwasa_agent::config::address::Endpoint;
 use uwasa_agent::daemon::bind;
-use uwasa_agent::driver::{FlightError, FlightGuard, FlightSettings, Start};
+use uwasa_agent::driver::{FlightError, FlightSettings, Start};
 use uwasa_agent::file::remove_leftovers;
 use uwasa_agent::go::base64;
 use uwasa_agent::go::errors::os_text;
@@ -23,7 +23,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::wire;
 
 use crate::config::{Config, Warning};
-use crate::storage::takeover::shared_files;
+use crate::storage::takeover::{recording_path, shared_files};
 
 /// The stem of the file names of the WAN pool.
 const WAN_FILE: &str = "remote";
@@ -84,16 +84,7 @@ pub(crate) struct NodeIdentity {
 ///
 /// # Errors
 /// An address or a file cannot be used.
-pub(crate) fn start(
-    config: &Config,
-    identity: &NodeIdentity,
-) -> Result<(GossipPools, Option<FlightGuard>), GossipError> {
-    let gossip = &config.gossip;
-    let flight = FlightSettings::new(
-        &gossip.flight_recorder,
-        gossip.flight_recorder_size.into(),
-        gossip.flight_recorder_secrets,
-    )?;
+pub(crate) fn start(config: &Config, identity: &NodeIdentity) -> Result<GossipPools, GossipError> {
     let keys = keys(config, "local")?;
     let encrypted = !keys.keys().is_empty();
     let lan = PoolSpec {
@@ -104,11 +95,30 @@ pub(crate) fn start(
         file: "local",
     };
     let lan = lan.start(config, identity, config.gossip.lan_options(), keys)?;
-    let flight = flight.map(|settings| lan.start_recorder(&settings)).transpose()?;
+    start_recorder(config, &lan)?;
     let wan = (config.server && config.ports.serf_wan > 0)
         .then(|| start_wan(config, identity, self::keys(config, WAN_FILE)?));
     let wan = RwLock::new(wan.transpose()?);
-    Ok((GossipPools { encrypted, lan, wan, left_wan: None.into() }, flight))
+    Ok(GossipPools { encrypted, lan, wan, left_wan: None.into() })
+}
+
+/// Starts the flight recorder. Only a file that the operator has named can stop the start.
+fn start_recorder(config: &Config, lan: &GossipPool) -> Result<(), FlightError> {
+    let gossip = &config.gossip;
+    let size = gossip.flight_recorder_size.into();
+    if gossip.disable_flight_recorder || gossip.flight_recorder.is_empty() && config.dev {
+        return Ok(());
+    }
+    if !gossip.flight_recorder.is_empty() {
+        let settings = FlightSettings::new(&gossip.flight_recorder, size)?;
+        return settings.map_or(Ok(()), |it| lan.start_recorder(&it));
+    }
+    let path = recording_path(&config.data_dir);
+    let settings = FlightSettings::own(path.clone(), size)?;
+    if let Err(error) = make_parent(&path).and_then(|()| Ok(lan.start_recorder(&settings)?)) {
+        tracing::warn!(target: "agent", "the flight recorder is off until the next start: {error}");
+    }
+    Ok(())
 }
 
 /// Starts the WAN pool of a server.

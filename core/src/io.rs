@@ -19,7 +19,6 @@ use crate::trace::Trace;
 use crate::wire::frames::cost;
 use crate::wire::lzw::Cache;
 use crate::wire::packet::{Packer, Unpacked};
-use crate::wire::stream::{StreamError, StreamMessage};
 use crate::wire::told::Tables;
 
 /// The context of one call to a node: the time, the pool and the outbox.
@@ -174,10 +173,6 @@ pub(crate) struct Scratch {
     pub(crate) tables: Tables,
     /// What abridged states refer to.
     pub(crate) baseline: Baseline,
-    /// A flight recorder wants `stream_read`.
-    pub(crate) is_tapped: bool,
-    /// The message or error with which the last input has completed a stream.
-    pub(crate) stream_read: Option<Result<StreamMessage, StreamError>>,
 }
 
 /// Effects of one `handle` call, in order, with one arena for their bytes. Owned by the caller and reused.

@@ -30,7 +30,6 @@
 use core::net::SocketAddr;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::command::{OpError, Reply};
 use crate::config::Config;
@@ -76,7 +75,7 @@ impl SwimCx<'_> {
 }
 
 /// A member's name as a message carries it: only accepted members have an id.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Name {
     Known(NodeId),
     Unknown(Box<str>),
@@ -215,7 +214,7 @@ pub(crate) struct UserSend {
 }
 
 /// Who claims the own name.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Rival {
     pub(crate) addr: WireAddr,
     pub(crate) port: u16,

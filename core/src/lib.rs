@@ -101,8 +101,6 @@ pub mod time;
 pub mod timers;
 pub mod trace;
 #[doc(hidden)]
-pub mod unpack;
-#[doc(hidden)]
 pub mod why;
 #[doc(hidden)]
 pub mod wire;

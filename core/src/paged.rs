@@ -8,11 +8,8 @@ mod set;
 
 use core::marker::PhantomData;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
 pub(crate) use self::group::Group;
 pub(crate) use self::set::IdSet;
-use crate::idmap::IdMap;
 use crate::ids::NodeId;
 
 /// A page grows by at least about so many bytes: smaller steps spend their time in the allocator.
@@ -220,10 +217,6 @@ impl<V, K: Id> PagedMap<V, K> {
     pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
         self.pages.iter().flat_map(Page::values)
     }
-
-    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
-        self.pages.iter_mut().flat_map(Page::values_mut)
-    }
 }
 
 fn node_ids(group: Group) -> impl Iterator<Item = NodeId> {
@@ -237,24 +230,6 @@ impl<V> PagedMap<V> {
     }
 }
 
-impl<V: Serialize> Serialize for PagedMap<V> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let entries = self.pages.iter().flat_map(|it| node_ids(it.present).zip(it.values()));
-        // MessagePack needs the length first.
-        serializer.collect_map(entries.collect::<Vec<_>>())
-    }
-}
-
-impl<'de, V: Deserialize<'de>> Deserialize<'de> for PagedMap<V> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut map = Self::default();
-        for (id, value) in IdMap::deserialize(deserializer)? {
-            map.insert(id, value);
-        }
-        Ok(map)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -263,7 +238,7 @@ mod tests {
     use crate::rng::Rng;
 
     #[test]
-    fn it_equals_a_tree_and_has_its_encoding() {
+    fn it_equals_a_tree() {
         let mut rng = Rng::from_seed([3; 32]);
         for span in [2, 200, 50_000] {
             let (mut paged, mut tree) = (PagedMap::default(), BTreeMap::new());
@@ -280,10 +255,7 @@ mod tests {
                 }
                 assert_eq!((paged.get(&id), paged.is_empty()), (tree.get(&id), tree.is_empty()));
             }
-            let bytes = rmp_serde::to_vec(&tree).expect("plain data");
-            assert_eq!(rmp_serde::to_vec(&paged).expect("plain data"), bytes);
-            let mut read: PagedMap<u32> = crate::unpack::from_slice(&bytes).expect("a map");
-            assert!(read.iter_mut().map(|(id, value)| (id, *value)).eq(tree));
+            assert!(paged.iter_mut().map(|(id, value)| (id, *value)).eq(tree));
         }
     }
 }

@@ -56,7 +56,6 @@ pub(crate) fn ring_position(name: &str) -> u32 {
 /// Interned names and profiles.
 #[derive(Debug)]
 pub struct Pool {
-    seed: u64,
     hasher: FixedState,
     names: Vec<Box<str>>,
     /// The ids of forgotten names, in order. They are empty in `names`.
@@ -75,17 +74,6 @@ pub struct Pool {
     joins: PagedMap<Bytes>,
 }
 
-/// A pool in a checkpoint.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct SavedPool {
-    seed: u64,
-    names: Vec<Box<str>>,
-    profiles: Vec<Profile>,
-    free: Vec<u32>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    free_names: Vec<NodeId>,
-}
-
 /// Where one template lies in `Pool::templates`, and where its cuts are.
 #[derive(Clone, Copy, Debug, Default)]
 struct Cuts {
@@ -102,7 +90,6 @@ impl Pool {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self {
-            seed,
             hasher: FixedState::with_seed(seed),
             names: Vec::new(),
             free_names: Vec::new(),
@@ -115,38 +102,6 @@ impl Pool {
             cuts: Vec::new(),
             joins: PagedMap::default(),
         }
-    }
-
-    pub(crate) fn save(&self) -> SavedPool {
-        let (names, profiles) = (self.names.clone(), self.profiles.clone());
-        SavedPool {
-            seed: self.seed,
-            names,
-            profiles,
-            free: self.free.clone(),
-            free_names: self.free_names.clone(),
-        }
-    }
-
-    /// The pool that was saved, with the same ids.
-    pub(crate) fn restore(saved: SavedPool) -> Self {
-        let mut pool = Self::new(saved.seed);
-        for (id, name) in (0..).zip(&saved.names) {
-            if saved.free_names.binary_search(&NodeId(id)).is_ok() {
-                pool.names.push(Box::default());
-            } else {
-                pool.intern(name);
-            }
-        }
-        for profile in saved.profiles {
-            if profile.node == NOBODY {
-                pool.profiles.push(profile);
-                pool.cuts.push(Cuts::default());
-            } else {
-                pool.intern_profile(profile);
-            }
-        }
-        Self { free: saved.free, free_names: saved.free_names, ..pool }
     }
 
     /// Number of names.

@@ -11,7 +11,6 @@ mod oldest_first;
 mod shares;
 mod store;
 
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use self::buckets::Class;
@@ -21,7 +20,7 @@ use crate::paged::{Group, PagedMap};
 use crate::pool::NodeId;
 
 /// Finds a broadcast. It leaves out the number of transmissions, which changes far more often than it is needed.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 #[repr(C, packed(4))]
 struct Key {
     bytes: u32,
@@ -29,7 +28,7 @@ struct Key {
 }
 
 /// Identifies one queued broadcast.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Ticket(u64);
 
 /// What one [`BroadcastQueue::take`] may use.
@@ -57,9 +56,8 @@ pub(crate) struct Taken {
 }
 
 /// The queue. `T` is a fact that its owner can write as a message of the length given to `push`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct BroadcastQueue<T> {
-    #[serde(rename = "tiers")]
     store: Store<T>,
     by_subject: PagedMap<Key>,
     len: usize,
@@ -67,7 +65,6 @@ pub(crate) struct BroadcastQueue<T> {
     /// Broadcasts somebody waits for, and those of them that are not queued any more. Mostly empty.
     watched: SmallVec<[Ticket; 1]>,
     released: SmallVec<[Ticket; 1]>,
-    #[serde(default)]
     ripeness: late::Ripeness,
 }
 
@@ -113,11 +110,6 @@ impl<T> BroadcastQueue<T> {
     /// Every queued item.
     pub(crate) fn items(&self) -> impl Iterator<Item = &T> {
         self.store.entries.values().map(|entry| &entry.item)
-    }
-
-    /// Every queued item, to be replaced by one of the same length.
-    pub(crate) fn items_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.store.entries.values_mut().map(|entry| &mut entry.item)
     }
 
     /// Queues `item`, whose message is `bytes` long. It supersedes a broadcast about the same subject.

@@ -11,11 +11,12 @@ use crate::recording::Recorder;
 use crate::time::Instant;
 use crate::why::Evidence;
 
+/// So many old profiles or names are not worth a sweep.
+const SPARE: usize = 1_024;
+
 /// The schedule of the sweeps of a pool that serves one node.
 #[derive(Debug)]
 pub struct Sweeps {
-    /// So many old profiles or names are not worth a sweep.
-    spare: usize,
     profiles: usize,
     names: usize,
     /// The pool takes no more names than this.
@@ -29,16 +30,9 @@ impl Sweeps {
     /// The schedule of an agent.
     #[must_use]
     pub fn new(config: &Config) -> Self {
-        Self::with_spare(config, 1_024)
-    }
-
-    /// A schedule that tolerates only this many old entries, so that a simulation reaches a sweep.
-    #[must_use]
-    pub fn with_spare(config: &Config, spare: usize) -> Self {
         Self {
-            spare,
-            profiles: spare,
-            names: spare,
+            profiles: SPARE,
+            names: SPARE,
             names_max: config.members_max.saturating_mul(2),
             not_before: Instant::ZERO,
             reap_interval: config.reap_interval,
@@ -51,20 +45,19 @@ impl Sweeps {
         &mut self,
         (node, pool): (&Node, &mut Pool),
         evidence: &mut Evidence,
-        mut recorder: Option<&mut Recorder>,
+        recorder: Option<&mut Recorder>,
         now: impl Fn() -> Instant,
     ) -> bool {
         let are_names_due =
             pool.names_len() >= self.names.min(self.names_max) && now() >= self.not_before;
         if are_names_due {
-            forget_old_names(node, pool, evidence, recorder.as_deref_mut());
-            self.names = pool.names_len() * 3 / 2 + self.spare;
+            forget_old_names(node, pool, evidence, recorder);
+            self.names = pool.names_len() * 3 / 2 + SPARE;
             self.not_before = now() + self.reap_interval;
         }
         if pool.profiles_len() >= self.profiles {
             node.forget_old_profiles(pool);
-            recorder.into_iter().for_each(|it| it.profiles_forgotten(node));
-            self.profiles = 2 * pool.profiles_len() + self.spare;
+            self.profiles = 2 * pool.profiles_len() + SPARE;
         }
         are_names_due
     }
@@ -75,8 +68,11 @@ pub fn forget_old_names(
     node: &Node,
     pool: &mut Pool,
     evidence: &mut Evidence,
-    recorder: Option<&mut Recorder>,
+    mut recorder: Option<&mut Recorder>,
 ) {
+    if let Some(recorder) = &mut recorder {
+        recorder.end_frames(node, pool);
+    }
     node.forget_old_names(pool);
     evidence.retain(&|id| pool.known_name(id).is_some());
     if let Some(recorder) = recorder {

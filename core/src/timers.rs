@@ -68,7 +68,7 @@ const FIXED: [TimerKind; 12] = [
 ];
 
 /// All timers of one node.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(crate) struct Timers {
     fixed: [Instant; FIXED.len()],
     /// A bit for each fixed timer that is set: mostly two or three are.
@@ -135,7 +135,8 @@ impl Timers {
     /// How many keyed timers are set.
     #[cfg(test)]
     pub(crate) fn keyed_len(&self) -> usize {
-        Vec::from(self.keyed.clone()).len()
+        let mut rest = self.keyed.clone();
+        core::iter::from_fn(|| rest.first().map(|(at, kind)| rest.remove(at, kind))).count()
     }
 
     /// Sets a fixed timer, replacing its earlier setting.

@@ -14,6 +14,7 @@ mod stats;
 mod tags;
 #[cfg(test)]
 mod tests;
+mod why;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -28,19 +29,15 @@ use tokio::sync::{Mutex as Turn, mpsc, watch};
 use uwasa_core::collections::Order as _;
 use uwasa_core::command::{Command, KeyReport, OpError, QueryParams};
 use uwasa_core::coordinate::Coordinate;
-use uwasa_core::why::Explanation;
 
 pub(crate) use self::answers::Delivery;
 use self::shown::{EVENT_BYTES_MAX, QUERY_BYTES_MAX, shown};
 pub(crate) use self::stats::Census;
 pub(crate) use self::tags::log_restored;
-use crate::driver::{
-    self, Ended, FlightError, FlightFile, FlightGuard, FlightSettings, Handle, Request, Subscriber,
-};
+use crate::driver::{self, Ended, Handle, Request, Subscriber};
 pub use crate::event::QueryRecord;
 use crate::event::{AgentEvent, Member};
 use crate::filter::Filter;
-use crate::log::clock::Wall;
 
 /// Why an operation failed, as a client is told.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -320,27 +317,6 @@ impl AgentHandle {
         self.driver.ask(|reply| Request::Coordinate { name, reply }).await.flatten()
     }
 
-    /// This agent's view of a member, and the evidence for it; `None` if it has never heard of that name.
-    pub async fn why(&self, name: &str) -> Option<Explanation> {
-        self.driver.why(name.to_owned(), local_time).await
-    }
-
-    /// Creates the recording and starts the flight recorder. Call it directly after [`AgentHandle::start`].
-    ///
-    /// # Errors
-    /// The file cannot be created.
-    pub fn start_recorder(&self, settings: &FlightSettings) -> Result<FlightGuard, FlightError> {
-        let file = settings.create(crate::release::commit())?;
-        let guard = file.guard();
-        self.record(file);
-        Ok(guard)
-    }
-
-    /// Starts the flight recorder on a file that has been created.
-    pub fn record(&self, file: FlightFile) {
-        self.driver.record(file);
-    }
-
     /// Leaves the cluster. The agent keeps answering until it is shut down.
     ///
     /// # Errors
@@ -396,12 +372,4 @@ impl AgentHandle {
         let _ = self.driver.ask(|reply| Request::Subscribe { subscriber, reply }).await;
         Subscription(receiver)
     }
-}
-
-/// A Unix time in the local zone.
-fn local_time(time: std::time::Duration) -> String {
-    let seconds = i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
-    let mut text = String::new();
-    Wall { seconds, nanos: time.subsec_nanos() }.local().rfc3339_millis(&mut text);
-    text
 }

@@ -12,7 +12,9 @@ use crate::go::quote::quote;
 
 /// Its flags.
 pub(super) fn command() -> Command {
-    rpc::command("why").arg(flags::text("format").default_value("text"))
+    rpc::command("why")
+        .arg(flags::text("format").default_value("text"))
+        .arg(flags::text("at").default_value(""))
 }
 
 /// Runs the command.
@@ -26,7 +28,8 @@ async fn why(matches: &ArgMatches) -> Outcome {
         return Err(Stop::Usage("One node name must be specified, after the options"));
     };
     let mut client = rpc::connect(matches).await?;
-    let explanation = client.why(node).await.map_err(|error| {
+    let at = rpc::text(matches, "at");
+    let explanation = client.why(node, at).await.map_err(|error| {
         if error.is_unsupported_command() {
             rpc::remark("That agent keeps no evidence: it is HashiCorp Serf, or an older version of this program");
         }
@@ -38,6 +41,11 @@ async fn why(matches: &ArgMatches) -> Outcome {
             quote(node)
         ))
     })?;
+    if !at.is_empty() && explanation.is_of_older_agent() {
+        return Err(Stop::Failed(
+            "That agent is older than 0.3.0, and knows no -at: leave it out".into(),
+        ));
+    }
     rpc::say(encode(rpc::text(matches, "format"), &explanation, || explanation.text())?)?;
     Ok(())
 }

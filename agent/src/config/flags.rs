@@ -22,8 +22,11 @@ pub(super) struct Flags {
     /// Values that parse as flags but not as what they stand for: Serf's text for each.
     pub(super) problems: Vec<String>,
     pub(super) unused: Option<Unused>,
+    pub(super) warnings: Vec<String>,
     pub(super) hints: Vec<Hint>,
 }
+
+const NO_SECRETS: &str = "Warning: -flight-recorder-secrets is ignored, because a recording holds no keys or payloads: leave it out";
 
 fn command() -> Command {
     Command::new("agent")
@@ -78,7 +81,8 @@ pub(super) fn read(words: &[String]) -> Result<Flags, FlagError> {
     }
     let size = matches.get_one::<i64>("flight-recorder-size").copied().unwrap_or_default();
     let secrets = matches.get_one::<bool>("flight-recorder-secrets").copied().unwrap_or_default();
-    let flight = FlightSettings::new(&one(&matches, "flight-recorder"), size, secrets);
+    let warnings = Vec::from_iter(secrets.then(|| NO_SECRETS.to_owned()));
+    let flight = FlightSettings::new(&one(&matches, "flight-recorder"), size);
     let flight =
         flight.map_err(|error| problems.push(format!("Error: {error}"))).unwrap_or_default();
     Ok(Flags {
@@ -87,6 +91,7 @@ pub(super) fn read(words: &[String]) -> Result<Flags, FlagError> {
         flight,
         problems,
         unused,
+        warnings,
         hints: hints(&command(), words),
     })
 }

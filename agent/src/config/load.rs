@@ -66,6 +66,7 @@ pub(crate) fn load(words: &[String], interfaces: &Interfaces) -> Result<Loaded, 
     }
     warnings.extend(settle(&mut config));
     warnings.extend(flags.unused.map(|unused| format!("Warning: {unused}")));
+    warnings.extend(flags.warnings);
     Ok(Loaded { config, handlers, flight: flags.flight, warnings, hints })
 }
 

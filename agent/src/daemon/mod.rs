@@ -25,7 +25,6 @@ use crate::config::{
     Config, LoadError, Loaded, changed, flag_hints, hints, level, load, log_format,
 };
 use crate::descriptors;
-use crate::driver::FlightGuard;
 use crate::go::flags::FlagError;
 use crate::handlers::{Runner, Settings as HandlerSettings};
 use crate::log::{Format, Log, Syslog};
@@ -182,8 +181,9 @@ impl Daemon<'_> {
         let started =
             start::start(&config, resolved.clone(), &handlers, self.interfaces).map_err(one)?;
         let agent = started.agent.clone();
-        let flight = self.loaded.flight.as_ref().map(|settings| agent.start_recorder(settings));
-        let flight = flight.transpose().map_err(|error| one(format!("Error: {error}")))?;
+        if let Some(settings) = &self.loaded.flight {
+            agent.start_recorder(settings).map_err(|error| one(format!("Error: {error}")))?;
+        }
         telemetry.show(&agent);
         let runner = Runner::start(&agent, handlers, handler_settings(&config)).await;
         advertise::watch(&agent).await;
@@ -201,7 +201,6 @@ impl Daemon<'_> {
         start_join(&agent, &config, ui).await.map_err(one)?;
         // Whoever reads that the start is complete may signal at once.
         let signals = Signals::new().map_err(no_signals)?;
-        flight.into_iter().for_each(FlightGuard::keep);
         ui.started();
         self.log.release();
         let end = Running {

@@ -68,6 +68,11 @@ pub(crate) struct Local {
 }
 
 impl Local {
+    /// How far the zone is ahead of UTC.
+    pub(crate) fn offset_seconds(self) -> i64 {
+        self.kind.ut_offset().into()
+    }
+
     /// Appends `2026/11/22 08:08:39`.
     pub(crate) fn log(self, out: &mut String) {
         self.append("%Y/%m/%d %T", out);

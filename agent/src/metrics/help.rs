@@ -7,7 +7,7 @@ const KNOWN: &[(&str, &str)] = &[
     ("agent.events.dropped", "Events dropped because the handlers or an RPC client were too slow"),
     (
         "agent.flight_recorder.dropped",
-        "Gaps in the flight recording because the disk was slow or failed",
+        "Writes to the flight recording lost because the disk was slow or failed",
     ),
     ("agent.handler.dropped", "Events dropped because the handler queue was full"),
     ("agent.handler.unread", "Background processes of handlers whose output is no longer read"),

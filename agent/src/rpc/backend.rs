@@ -67,7 +67,11 @@ pub(super) trait Backend: Clone + Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), AgentError>> + Send;
     fn keys(&self, request: KeyRequest) -> impl Future<Output = KeyOutcome> + Send;
     fn coordinate(&self, name: &str) -> impl Future<Output = Option<Coordinate>> + Send;
-    fn why(&self, name: &str) -> impl Future<Output = Option<Explanation>> + Send;
+    fn why(
+        &self,
+        name: &str,
+        at: &str,
+    ) -> impl Future<Output = Result<Option<Explanation>, AgentError>> + Send;
     fn test_paths(&self) -> impl Future<Output = BTreeMap<String, String>> + Send;
     fn unanswered(&self) -> impl Future<Output = BTreeMap<String, String>> + Send;
     fn leave(&self) -> impl Future<Output = Result<(), AgentError>> + Send;
@@ -171,8 +175,8 @@ impl Backend for Running {
         self.agent.coordinate(name).await
     }
 
-    async fn why(&self, name: &str) -> Option<Explanation> {
-        self.agent.why(name).await
+    async fn why(&self, name: &str, at: &str) -> Result<Option<Explanation>, AgentError> {
+        self.agent.why(name, at).await
     }
 
     async fn test_paths(&self) -> BTreeMap<String, String> {

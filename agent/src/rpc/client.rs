@@ -281,8 +281,12 @@ impl Client {
     }
 
     /// The agent's view of a member and its evidence; `None` if it has never heard of the name.
-    pub(crate) async fn why(&mut self, node: &str) -> Result<Option<Explanation>, ClientError> {
-        let body = self.question("why", |body| texts(body, [("Node", node)])).await?;
+    pub(crate) async fn why(
+        &mut self,
+        node: &str,
+        at: &str,
+    ) -> Result<Option<Explanation>, ClientError> {
+        let body = self.question("why", |body| texts(body, [("At", at), ("Node", node)])).await?;
         Ok(answers::why(&body)?)
     }
 

@@ -151,7 +151,7 @@ pub(super) enum Request {
     Keys(KeyRequest),
     Stats,
     Coordinate { node: String },
-    Why { node: String },
+    Why { node: String, at: String },
     TestPaths,
     Unanswered,
 }
@@ -176,7 +176,7 @@ impl Request {
             Command::Stream => Self::Stream { filter: text_field(body, "Type")? },
             Command::Monitor => Self::Monitor { level: text_field(body, "LogLevel")? },
             Command::GetCoordinate => Self::Coordinate { node: text_field(body, "Node")? },
-            Command::Why => Self::Why { node: text_field(body, "Node")? },
+            Command::Why => why(body)?,
             Command::Handshake => {
                 Self::Handshake { version: one_field(body, "Version", version)?.unwrap_or(0) }
             }
@@ -253,6 +253,19 @@ fn event(body: &mut Reader<'_>) -> Result<Request, Refusal> {
         Ok(())
     })?;
     Ok(Request::Event { name, payload: payload_, coalesce })
+}
+
+fn why(body: &mut Reader<'_>) -> Result<Request, Refusal> {
+    let (mut node, mut at) = (String::new(), String::new());
+    fields(body, &["Node", "At"], |value, key| {
+        match key {
+            b"Node" => node = text(value)?,
+            b"At" => at = text(value)?,
+            _ => value.skip()?,
+        }
+        Ok(())
+    })?;
+    Ok(Request::Why { node, at })
 }
 
 fn force_leave(body: &mut Reader<'_>) -> Result<Request, Refusal> {

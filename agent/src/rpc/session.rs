@@ -263,9 +263,10 @@ impl<B: Backend> Session<B> {
                 let outcome = self.backend.keys(request).await;
                 self.send(&records::keys(seq, &outcome, listing)).await
             }
-            Request::Why { node } => {
-                self.send(&records::why(seq, self.backend.why(&node).await.as_ref())).await
-            }
+            Request::Why { node, at } => match self.backend.why(&node, &at).await {
+                Ok(explanation) => self.send(&records::why(seq, explanation.as_ref())).await,
+                Err(error) => self.answer(&error.0).await,
+            },
             Request::Coordinate { node } => {
                 let coordinate = self.backend.coordinate(&node).await;
                 self.send(&records::coordinate(seq, coordinate.as_ref())).await

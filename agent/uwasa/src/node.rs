@@ -224,7 +224,9 @@ impl Node {
         let ago = |time: Duration| {
             format!("{:.1} s ago", (UNIX_EPOCH + time).elapsed().unwrap_or_default().as_secs_f64())
         };
-        match self.driver.why(member.into(), ago).await {
+        let question =
+            driver::Question { name: member.into(), at: None, reads_recording: false, show: ago };
+        match self.driver.why(question).await {
             Some(explanation) => Ok(explanation.text()),
             None if self.driver.has_ended() => Err(Error::Stopped),
             None => Err(Error::UnknownMember(member.into())),

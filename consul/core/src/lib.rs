@@ -56,3 +56,4 @@ pub mod server;
 pub mod storage;
 pub mod store;
 pub mod syntax;
+mod unpack;

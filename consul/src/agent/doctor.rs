@@ -115,13 +115,10 @@ async fn members(agent: &RunningAgent) -> BTreeMap<String, Member> {
 async fn report(agent: &RunningAgent) -> Report {
     let mut facts = host_facts(agent).await;
     let failed = agent.driver.with(|it, now| it.reporter(now).failed_members());
-    // `why` waits for the flight recording.
-    let _ = tokio::time::timeout(DISK_TIMEOUT, async {
-        for name in failed {
-            facts.causes.extend(agent.gossip.lan.why(&name).await.map(|why| (name, why.cause)));
-        }
-    })
-    .await;
+    for name in failed {
+        let why = agent.gossip.lan.why_from_memory(&name).await;
+        facts.causes.extend(why.map(|why| (name, why.cause)));
+    }
     agent.driver.with(|agent, now| agent.reporter(now).report(facts))
 }
 

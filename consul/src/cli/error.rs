@@ -162,6 +162,8 @@ pub(super) enum ArgumentError {
     WanNodeName,
     #[error("-format={0} is not supported: use text or json")]
     WhyFormat(String),
+    #[error("That agent is older than 0.3.0, and knows no -at: leave it out")]
+    WhyAt,
     #[error("-ignore cannot be {given:?}: use one of {known}")]
     FindingCode { given: String, known: String },
     #[error("-format cannot be {0:?}: use pretty or json")]

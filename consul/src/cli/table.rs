@@ -511,6 +511,11 @@ static COMMANDS: [Command; 39] = [
         "NODE",
         "Explains why this agent sees a member as alive, failed or left",
         &[
+            Flag(
+                "at",
+                Text(""),
+                "Explains the incident nearest to this time, such as 03:15 or one from the list",
+            ),
             Flag("format", Text("text"), "The output format: text or json"),
             Flag("wan", Switch, "Asks about the WAN pool; NODE is name.datacenter"),
         ],

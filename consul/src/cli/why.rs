@@ -12,9 +12,14 @@ pub(super) fn run(call: &Call) -> CommandResult {
     if !matches!(format, "text" | "json") {
         return Err(ArgumentError::WhyFormat(format.to_owned()).into());
     }
-    let query: &[_] = if call.is("wan") { &[("wan", "1")] } else { &[] };
+    let at = call.text("at");
+    let mut query = Vec::from_iter(call.is("wan").then_some(("wan", "1")));
+    query.extend((!at.is_empty()).then_some(("at", at)));
     let explanation: Explanation =
-        call.api.get(&path("/v1/agent/why/", node), query).context("Error querying agent")?;
+        call.api.get(&path("/v1/agent/why/", node), &query).context("Error querying agent")?;
+    if !at.is_empty() && explanation.is_of_older_agent() {
+        return Err(ArgumentError::WhyAt.into());
+    }
     say(&match format {
         "json" => format!("{:#}", serde_json::json!(explanation)),
         _ => explanation.text().trim_end().to_owned(),

@@ -203,7 +203,26 @@ fn situational(config: &Config) -> impl Iterator<Item = (&'static str, &'static 
     ]
     .into_iter()
     .chain(idle_limits(config))
+    .chain(idle_recorder(config))
     .filter_map(|(applies, name, why)| applies.then_some((name, why)))
+}
+
+/// Settings of a flight recorder that does not run.
+fn idle_recorder(config: &Config) -> [(bool, &'static str, &'static str); 3] {
+    let gossip = &config.gossip;
+    let (is_off, off) = (gossip.disable_flight_recorder, "disable_flight_recorder is set");
+    let (has_path, has_size) =
+        (!gossip.flight_recorder.is_empty(), gossip.flight_recorder_size != 0);
+    let is_dev_without_file = config.dev && !is_off && !has_path;
+    [
+        (is_off && has_path, key!("flight_recorder"), off),
+        (is_off && has_size, key!("flight_recorder_size"), off),
+        (
+            is_dev_without_file && has_size,
+            key!("flight_recorder_size"),
+            "-dev records only with flight_recorder",
+        ),
+    ]
 }
 
 /// Limits that have no effect on this agent.

@@ -22,7 +22,6 @@ use tracing::dispatcher;
 use uwasa_agent::config::interface::Interfaces;
 use uwasa_agent::daemon::service;
 use uwasa_agent::descriptors;
-use uwasa_agent::driver::FlightGuard;
 use uwasa_agent::file::{ReadError, read_bytes, write_atomically};
 use uwasa_agent::go::errors::os_text;
 use uwasa_consul_core::agent::{ClusterError, Settings, outcome};
@@ -118,7 +117,7 @@ async fn run_agent(
     driver.with(|agent, _| agent.set_rate_limits(config.limits.rates()));
     let (persistence, writer) = kept.map(Persistence::new).unzip();
     let mut signals = Signals::install().map_err(DaemonError::Signals)?;
-    let (gossip, flight) = gossip::start(&config, &identity)?;
+    let gossip = gossip::start(&config, &identity)?;
     let listeners = http::listen(&config)?;
     let port = rpc::listener::listen(&config)?;
     let (reloads, asked) = mpsc::channel(1);
@@ -163,7 +162,7 @@ async fn run_agent(
         _ = terminate.recv() => settings.leave_on_terminate.unwrap_or(!is_server),
         () = agent.shutdown.notified() => true,
         () = agent.driver.stranded() => return shut_down(&agent, &http, true).await.and(Err(DaemonError::Stranded)),
-        error = join_and_serve(&agent, words, changes, followed, flight, hangup, asked) => return Err(error),
+        error = join_and_serve(&agent, words, changes, followed, hangup, asked) => return Err(error),
     };
     shut_down(&agent, &http, graceful).await
 }
@@ -226,7 +225,6 @@ async fn join_and_serve(
     words: &[String],
     changes: Option<FileChanges>,
     followed: Vec<WatchDefinition>,
-    flight: Option<FlightGuard>,
     hangup: &mut Listener,
     mut asked: mpsc::Receiver<oneshot::Sender<Result<(), ReloadError>>>,
 ) -> DaemonError {
@@ -235,7 +233,6 @@ async fn join_and_serve(
     if let Err(error) = join::all(agent, &fails).await {
         return error;
     }
-    flight.into_iter().for_each(FlightGuard::keep);
     let mut reloader = Reloader::new(agent, words, changes);
     reloader.watches.follow(agent, followed);
     keep_alive(agent);

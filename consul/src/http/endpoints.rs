@@ -87,7 +87,7 @@ pub(super) async fn run(
         AgentRequest::ForceLeaveWan { node, prune } => {
             done(force_leave_wan(agent, &node, prune).await)
         }
-        AgentRequest::Why { node, wan } => why(agent, &node, wan, &caller, pretty).await,
+        AgentRequest::Why { node, at, wan } => why(agent, &node, &at, wan, &caller, pretty).await,
         AgentRequest::Doctor => examine(agent, &caller, pretty).await,
         AgentRequest::Leave => done(leave(agent).await),
         AgentRequest::ForceLeave { node, prune } => {
@@ -365,6 +365,7 @@ async fn force_leave_wan(
 async fn why(
     agent: &RunningAgent,
     node: &str,
+    at: &str,
     is_wan: bool,
     caller: &Authorizer,
     pretty: bool,
@@ -377,13 +378,16 @@ async fn why(
         Ok(pool) => pool,
         Err(error) => return done(Err(error)),
     };
-    let Some(explanation) = pool.why(node).await else {
-        let text = format!(
-            "The agent has never heard of {node:?}: the command \"members\" lists the names"
-        );
-        return Response::text(404, text).into();
-    };
-    value(pretty, &json!(explanation))
+    match pool.why(node, at).await {
+        Ok(Some(explanation)) => value(pretty, &json!(explanation)),
+        Ok(None) => {
+            let text = format!(
+                "The agent has never heard of {node:?}: the command \"members\" lists the names"
+            );
+            Response::text(404, text).into()
+        }
+        Err(error) => Response::text(400, error.0).into(),
+    }
 }
 
 async fn examine(agent: &RunningAgent, caller: &Authorizer, pretty: bool) -> Reply {

@@ -19,6 +19,8 @@ use super::traces;
 
 const COPIES: &str = "uwasa";
 pub(super) const COPIED_GOSSIP: &str = "uwasa/serf";
+/// The flight recording in [`COPIES`]. Every agent has one, so it is no sign of a takeover.
+const RECORDING: &str = "gossip.flight";
 pub(super) const SERVER: &str = "server";
 const SHARED: [&str; 5] = [
     "serf/local.keyring",
@@ -36,6 +38,11 @@ const MODE: u32 = 0o600;
 pub(crate) fn shared_files(data_dir: &str) -> PathBuf {
     let copies = Path::new(data_dir).join(COPIES);
     if copies.join("serf").is_dir() { copies } else { data_dir.into() }
+}
+
+/// The default path of the flight recording.
+pub(crate) fn recording_path(data_dir: &str) -> PathBuf {
+    Path::new(data_dir).join(COPIES).join(RECORDING)
 }
 
 /// The Raft log that a Consul server has left in a data directory.
@@ -149,7 +156,11 @@ pub(crate) fn run(data_dir: &Path, is_server: bool) -> Result<(), TakeoverError>
 /// Moves what an earlier move to Uwasa has left into a new folder `earlier-move-N`.
 fn set_aside(data_dir: &Path) -> Result<(), Error> {
     let names = [local_state::NAME, SERVER, KNOWN_SERVERS_FILE, COPIES];
-    let found = Vec::from_iter(names.into_iter().filter(|name| data_dir.join(name).exists()));
+    let mut found = Vec::from_iter(names.into_iter().filter(|name| data_dir.join(name).exists()));
+    let is_recording = |it: fs::DirEntry| it.file_name().to_string_lossy().starts_with(RECORDING);
+    if fs::read_dir(data_dir.join(COPIES)).is_ok_and(|it| it.flatten().all(is_recording)) {
+        found.retain(|name| *name != COPIES);
+    }
     let mut folders = (1..=u64::MAX).map(|number| data_dir.join(format!("earlier-move-{number}")));
     let Some(aside) = folders.find(|it| !it.exists()).filter(|_| !found.is_empty()) else {
         return Ok(());

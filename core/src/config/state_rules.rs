@@ -11,7 +11,7 @@ macro_rules! rules {
         /// The protocol rules that differ from those of memberlist and Serf. All are on by default.
         /// docs/compatibility/gossip.md gives the reasons.
         #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-        // A rule that is newer than a flight recording was off when it was recorded.
+        // A rule that is newer than a stored value was off when that was stored.
         #[serde(default = "StateRules::serf")]
         #[non_exhaustive]
         pub struct StateRules {

@@ -3,8 +3,6 @@
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use super::seek::SeedCheck;
 use super::{Node, Turn};
 use crate::command::{Command, JoinFailure, OpError, Reply};
@@ -20,15 +18,14 @@ const NEXT_SEED_AFTER: u64 = 100 * MILLISECOND;
 const SEEDS_AT_ONCE: usize = 64;
 
 /// Joins under way.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(crate) struct Joins {
     pub(super) asked: BTreeMap<OpId, Join>,
     /// Joins that wait for the standing of their seeds.
-    #[serde(default)]
     pub(super) checks: BTreeMap<OpId, SeedCheck>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(super) struct Join {
     seeds: Vec<SocketAddr>,
     /// How many of them were tried.
@@ -38,7 +35,6 @@ pub(super) struct Join {
     /// When the next seed is tried even if none has ended.
     next_at: Instant,
     /// By the seed's place in the list.
-    #[serde(skip)]
     failures: BTreeMap<usize, JoinFailure>,
     contacted: u32,
     replay_events: bool,

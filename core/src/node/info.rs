@@ -3,7 +3,9 @@
 use core::net::SocketAddr;
 
 use super::Node;
+use crate::config::Config;
 use crate::pool::{NodeId, Pool};
+use crate::time::Instant;
 use crate::trace::QueueKind;
 
 /// The statistics that `serf info` shows.
@@ -60,6 +62,15 @@ impl Info {
 }
 
 impl Node {
+    /// The time of the last input.
+    pub(crate) fn now(&self) -> Instant {
+        self.now
+    }
+
+    pub(crate) fn config(&self) -> &Config {
+        &self.config
+    }
+
     /// During a mass failure, the members that this node has lost in it, with their addresses. This node may be the one that is
     /// cut off.
     #[doc(hidden)]

@@ -1,7 +1,6 @@
 //! [`Node`], the state machine of one cluster member. It connects the wire format to the SWIM and Serf layers.
 
 mod abridged;
-mod checkpoint;
 mod commands;
 mod envelope;
 mod facts;
@@ -53,7 +52,6 @@ use sessions::Streams;
 use state::Said;
 
 pub use crate::swim::WarmView;
-pub(crate) use checkpoint::{Checkpoint, Decoded};
 pub use info::Info;
 
 /// The state machine of one cluster member.

@@ -9,8 +9,6 @@
 
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
-
 use super::{Node, Turn};
 use crate::pool::Pool;
 use crate::serf::Life;
@@ -29,17 +27,16 @@ const ABSENT_AFTER: u64 = 15 * SECOND;
 const ABSENT_INTERVAL: u64 = SECOND;
 
 /// A member as the snapshot has it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Remembered {
     name: Box<str>,
     addr: SocketAddr,
     /// It has had a record since the restart. That record may have been pruned, and must not come back as a failed one.
-    #[serde(default)]
     was_heard: bool,
 }
 
 /// Attempts to join remembered members.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(crate) struct Rejoin {
     /// Not tried yet, the next one last.
     first: Vec<SocketAddr>,

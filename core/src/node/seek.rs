@@ -5,8 +5,6 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use super::sessions::Role;
 use super::{Node, Turn};
 use crate::command::OpError;
@@ -21,7 +19,7 @@ use crate::wire::standing::{self, Standing};
 const CONNECT_MIN: Duration = Duration::from_millis(950);
 
 /// One call of [`Node::rejoin_seeds`].
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(super) struct SeedCheck {
     under_way: usize,
     trusted: Vec<SocketAddr>,

@@ -3,8 +3,6 @@
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use crate::io::{OpId, StreamId};
 use crate::note::Purpose;
 use crate::pool::{NodeId, ProfileId};
@@ -12,7 +10,7 @@ use crate::time::Instant;
 use crate::wire::stream::StreamReader;
 
 /// What a session is for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Role {
     /// We ping the member; its ack counts for the running probe.
     Ping { target: ProfileId, seq_no: u32 },
@@ -75,11 +73,9 @@ impl Role {
     }
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(super) struct Session {
     pub(super) role: Role,
-    /// Not in checkpoints: a flight recording holds whole messages.
-    #[serde(skip, default = "StreamReader::inbound")]
     pub(super) reader: StreamReader,
     pub(super) deadline: Instant,
     /// Whether our dial has succeeded.
@@ -100,18 +96,15 @@ pub(super) struct Sender {
 }
 
 /// All open sessions of one node.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(crate) struct Streams {
     pub(super) sessions: BTreeMap<StreamId, Session>,
     pub(super) dialed: u64,
     /// Bytes in the readers of all sessions.
-    #[serde(skip)]
     pub(super) buffered: usize,
-    /// Only embedded members have them, and those make no checkpoints.
-    #[serde(skip)]
+    /// Only embedded members have them.
     pub(super) messages: Option<Box<super::message::Messages>>,
     /// When the application's datagrams so far will have left at their allowed rate, in nanoseconds.
-    #[serde(skip)]
     pub(super) datagrams_paid_at: u64,
 }
 

@@ -274,22 +274,9 @@ impl Node {
             None => return,
             Some(read) => read,
         };
-        self.on_stream_read(id, &read, turn);
-        if turn.scratch.is_tapped {
-            turn.scratch.stream_read = Some(read);
-        }
-    }
-
-    /// A stream has brought a whole message, or an error.
-    pub(super) fn on_stream_read(
-        &mut self,
-        id: StreamId,
-        read: &Result<StreamMessage, StreamError>,
-        turn: &mut Turn<'_>,
-    ) {
         match read {
-            Ok(message) => self.on_stream_message(id, message, turn),
-            Err(error) => self.on_stream_error(id, *error, turn),
+            Ok(message) => self.on_stream_message(id, &message, turn),
+            Err(error) => self.on_stream_error(id, error, turn),
         }
     }
 

@@ -40,10 +40,10 @@ use crate::event::MemberEventKind;
 use crate::ids::OpId;
 use crate::io::{Output, StreamAction, StreamFailure, StreamId, StreamInput};
 use crate::keyring::{Key, Keyring};
-use crate::recording::Recorder;
 use crate::snapshot::Record;
 use crate::stats::DropReason;
 use crate::time::{MILLISECOND, SECOND};
+use crate::why::Source;
 use crate::wire::tags;
 
 const DELAY: u64 = MILLISECOND;
@@ -89,7 +89,7 @@ struct Wire {
     /// Nothing passes between the nodes below this index and the others.
     cut_at: usize,
     /// Records node 0.
-    recorder: Option<Recorder>,
+    flight: Option<flight::Flight>,
 }
 
 /// What an application was told, and by whom.
@@ -139,7 +139,7 @@ impl Wire {
             stream_delay: DELAY,
             black_hole: false,
             cut_at: 0,
-            recorder: None,
+            flight: None,
         };
         for index in 0..nodes {
             wire.nodes.push(None);
@@ -167,9 +167,14 @@ impl Wire {
     fn input(&mut self, index: usize, input: Input<'_>) {
         let Some(node) = &mut self.nodes[index] else { return };
         let mut cx = Cx { now: self.now, pool: &mut self.pool, out: &mut self.out };
-        match self.recorder.as_mut().filter(|_| index == 0) {
-            Some(recorder) => recorder.handle(node, input, None, &mut cx),
-            None => node.handle(input, &mut cx),
+        let source = if let Input::Datagram { from, .. } = input {
+            Source::Datagram(from)
+        } else {
+            Source::Own
+        };
+        node.handle(input, &mut cx);
+        if let Some(flight) = self.flight.as_mut().filter(|_| index == 0) {
+            flight.observe(node, &self.pool, source, &self.out);
         }
         self.drain(index);
     }

@@ -1,12 +1,9 @@
 //! An ordered set of member ids, at a bit for each.
 
-use serde::{Deserialize, Serialize};
-
 use super::{Group, node_ids};
 use crate::ids::NodeId;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(from = "Vec<NodeId>", into = "Vec<NodeId>")]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct IdSet {
     /// In order; none is empty.
     groups: Vec<Group>,
@@ -58,20 +55,6 @@ impl IdSet {
     }
 }
 
-impl From<Vec<NodeId>> for IdSet {
-    fn from(ids: Vec<NodeId>) -> Self {
-        let mut set = Self::default();
-        ids.into_iter().for_each(|id| set.insert(id));
-        set
-    }
-}
-
-impl From<IdSet> for Vec<NodeId> {
-    fn from(set: IdSet) -> Self {
-        set.iter().collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -80,7 +63,7 @@ mod tests {
     use crate::rng::Rng;
 
     #[test]
-    fn it_equals_a_tree_and_has_its_encoding() {
+    fn it_equals_a_tree() {
         let (mut rng, mut set, mut tree) =
             (Rng::from_seed([3; 32]), IdSet::default(), BTreeSet::new());
         for _ in 0..2_000 {
@@ -94,8 +77,6 @@ mod tests {
                 tree.remove(&id);
             }
         }
-        let bytes = rmp_serde::to_vec(&tree).expect("plain data");
-        assert_eq!(rmp_serde::to_vec(&set).expect("plain data"), bytes);
-        assert!(crate::unpack::from_slice::<IdSet>(&bytes).expect("a set").iter().eq(tree));
+        assert!(set.iter().eq(tree));
     }
 }

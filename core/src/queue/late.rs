@@ -2,12 +2,10 @@
 //!
 //! Broadcasts ripen in batches, by id, so the owner needs one timer for all of them.
 
-use serde::{Deserialize, Serialize};
-
 use super::buckets::{Bucket, Class};
 use super::{BroadcastQueue, Take};
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Ripeness {
     /// The greatest id that is ripe.
     ripe: u64,

@@ -7,8 +7,6 @@
 //! - If more than 32 user events are queued, their bytes count 8 times, so a flood yields to refutations and queries.
 //! - If a gossip round reaches all members, the queues choose in the same order for all packets of that round.
 
-use serde::{Deserialize, Serialize};
-
 use crate::time::Instant;
 
 /// In a cold start every member has an intent, and with an equal share those would halve the speed of joins.
@@ -17,7 +15,7 @@ const INTENT_WEIGHT: u32 = 32;
 const FLOOD_LEN: usize = 32;
 const FLOOD_WEIGHT: u32 = 8;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Shares {
     /// What each queue has sent. A packet counts twice as much as the one before it.
     bytes: [u32; 4],

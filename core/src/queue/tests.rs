@@ -179,10 +179,6 @@ fn a_backlog_that_is_superseded_and_reloaded_equals_the_naive_model() {
             let (room, limit) = (rng.index(600), [5, 6][rng.index(2)]);
             assert_eq!(take(&mut queue, room, limit).0, naive.take(room, limit));
         }
-        if id % 500 == 0 {
-            let bytes = rmp_serde::to_vec_named(&queue).expect("plain data");
-            queue = crate::unpack::from_slice(&bytes).expect("a queue");
-        }
         assert_eq!(queue.len(), naive.entries.len());
     }
 }

@@ -1,19 +1,15 @@
-//! The flight recorder: a bounded ring of a node's inputs, of what the node has concluded from them, and of checkpoints.
+//! The flight recorder: a bounded ring of what a node has concluded about its members.
 //!
-//! A driver passes every input through a [`Recorder`] and writes what that returns into a file. [`Recording`] reads the file. Any
-//! later build can explain it from the conclusions, so a change of the gossip rules needs no path for old recordings. The build
-//! that wrote it can also run the inputs through a node that it restores from a checkpoint. `ring.rs` describes the format.
+//! A driver shows the outbox of every call to a [`Recorder`], and writes what that returns into a file. [`Recording`] reads the
+//! file. It holds no inputs and no state of the node, so any later build can explain it, and it has no keys, tags or payloads.
+//! `ring.rs` describes the format.
 
-mod batch;
-mod entry;
-mod listing;
+mod lookup;
+mod reader;
 mod recorder;
-mod replay;
 mod ring;
 
-pub use recorder::{Recorder, RecorderOptions, TooLarge};
-pub use replay::{Divergence, ListedPeriod, Recording, Replayed};
-pub use ring::{
-    RING_BYTES_MAX, RING_BYTES_MIN, RecordingError, START_BYTES, VERSION, Write, is_blank,
-    is_recording,
-};
+pub use lookup::{Lookup, Recorded, answer};
+pub use reader::Recording;
+pub use recorder::{Recorder, RecorderOptions};
+pub use ring::{RING_BYTES_MAX, RING_BYTES_MIN, RecordingError, VERSION, Write, is_recording};

@@ -7,8 +7,6 @@
 //! - A rejected time below 2⁵⁵ + 2⁵⁴ still advances the clock to 2⁵⁵. If only the sender had accepted a forged time, its next message is
 //!   then accepted.
 
-use serde::{Deserialize, Serialize};
-
 /// Values from here on are refused: witnessing 2^64-1 would wrap the clock to zero and reset the cluster's order. Rows
 /// keep 56 bits for a Lamport time, and no cluster counts that far.
 pub(crate) const LTIME_LIMIT: u64 = 1 << 56;
@@ -20,7 +18,7 @@ const FRESH_MAX: u64 = SANE_MAX + (1 << 54);
 const JUMP_MAX: u64 = 1 << 24;
 
 /// A logical clock. A fresh node's clock shows 1, so its first message has Lamport time 1.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct LamportClock(u64);
 
 impl Default for LamportClock {

@@ -17,14 +17,12 @@ use core::mem;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::collections::Order as _;
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, UserEvent};
 use crate::ids::{NodeId, ProfileId};
 use crate::time::Instant;
-use crate::wire::redact::Redactor;
 
 /// Most user events that are held back; one more, and all are delivered early.
 const USER_EVENTS_MAX: usize = 4_096;
@@ -33,12 +31,11 @@ const USER_EVENTS_MAX: usize = 4_096;
 ///
 /// Unlike in Serf, an update does not replace a join, and an event is forgotten once delivered. Serf repeats an update at every
 /// later flush.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct MemberCoalescer {
     window: Window,
     pending: BTreeMap<NodeId, (MemberEventKind, EventMember)>,
     /// The members whose pending update follows a join in this window.
-    #[serde(default)]
     joined: BTreeSet<NodeId>,
     /// What was delivered last about each member, by its number. A reaped member stays: if it comes back only to be
     /// reaped within one window, there is nothing to tell. One byte for each name, of which there are at most as many
@@ -103,7 +100,7 @@ impl MemberCoalescer {
 }
 
 /// Collects user events that allow it: of each name only those with the greatest Lamport time count.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct UserCoalescer {
     window: Window,
     /// By name; all events of one name have the same Lamport time and stay in order of arrival.
@@ -112,12 +109,6 @@ pub(crate) struct UserCoalescer {
 }
 
 impl UserCoalescer {
-    pub(super) fn redact(&mut self, redactor: &Redactor) {
-        for event in self.pending.values_mut().flatten() {
-            event.payload = redactor.secret(&event.payload);
-        }
-    }
-
     /// A coalescer with these periods, the longest and the quiet time; `None`, deliver at once, if one is zero.
     pub(crate) fn new(quantum: Duration, quiescent: Duration) -> Option<Self> {
         let window = Window::new(quantum, quiescent)?;
@@ -172,14 +163,14 @@ impl UserCoalescer {
 }
 
 /// The time during which events are collected.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 struct Window {
     quantum: Duration,
     quiescent: Duration,
     open: Option<Ends>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 struct Ends {
     quantum: Instant,
     quiescent: Instant,

@@ -3,7 +3,6 @@
 //! docs/protocol.md, "Network coordinates". Acks carry the coordinate of their sender; nothing else spreads them.
 
 use hashbrown::hash_map::Entry;
-use serde::{Deserialize, Serialize};
 
 use crate::coordinate::{Coordinate, Latencies, Rejected, Vivaldi};
 use crate::idmap::IdMap;
@@ -13,14 +12,14 @@ use crate::stats::{DropReason, Stats, bump};
 use crate::wire::coordinate::decode_ping_payload;
 
 /// What is known of a peer. One of these per pair of members that met: it must stay small.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 struct Peer {
     coordinate: Coordinate,
     latencies: Latencies,
 }
 
 /// Coordinates of one node.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct Coordinates {
     vivaldi: Vivaldi,
     /// Boxed, because up to half of the table is empty.

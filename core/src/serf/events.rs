@@ -10,7 +10,6 @@ pub(crate) mod newcomer;
 use core::ops::Range;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::clock::LamportClock;
@@ -22,29 +21,25 @@ use crate::msg::serf::UserEventMessage;
 use crate::stats::{DropReason, Stats, bump};
 use crate::time::Moment;
 use crate::trace::EventPath;
-use crate::wire::redact::Redactor;
 use crate::wire::serf::{encode_user_event, user_event_len};
 
 /// The events of one Lamport time.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Slot {
     pub(crate) ltime: u64,
     pub(crate) events: SmallVec<[(Box<str>, Bytes); 1]>,
     /// One bit for each of the first 64 events: it is known to allow coalescing.
-    #[serde(default)]
     coalescable: u64,
-    /// One for each event, except in the checkpoints of 0.1.7 and earlier.
-    #[serde(default)]
+    /// One for each event.
     stamps: SmallVec<[Stamp; 1]>,
 }
 
 /// What a node has noted about an event when it buffered it.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Stamp {
     sent: Option<Moment>,
     is_withheld: bool,
     /// The node's state leaves the event out.
-    #[serde(default)]
     is_skipped: bool,
 }
 
@@ -80,7 +75,7 @@ const SLOT_EVENTS_MAX: usize = 256;
 const RING_BYTES_MAX: usize = 8 * 1_024 * 1_024;
 
 /// User-event state of one node.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct UserEvents {
     clock: LamportClock,
     /// Events before this time are not wanted (set by a join that ignores old events).
@@ -93,12 +88,6 @@ pub(crate) struct UserEvents {
 }
 
 impl UserEvents {
-    pub(super) fn redact(&mut self, redactor: &Redactor) {
-        for (_, payload) in self.ring.iter_mut().flatten().flat_map(|slot| &mut slot.events) {
-            *payload = redactor.secret(payload);
-        }
-    }
-
     pub(crate) fn new(slots: u32) -> Self {
         Self {
             clock: LamportClock::default(),

@@ -6,7 +6,6 @@
 use std::collections::VecDeque;
 
 use regex::{Regex, RegexBuilder};
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::time::{Instant, MILLISECOND, SECOND};
@@ -123,32 +122,12 @@ impl TagPattern {
 
 /// Expressions of received queries: the last ones stay compiled, and only so many are compiled in a second, so that a
 /// flood of queries does not keep a node from its probes.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(from = "SavedPatterns", into = "SavedPatterns")]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Patterns {
     /// Newest last; `None` for an expression that is refused.
     recent: VecDeque<(Box<str>, Option<TagPattern>)>,
     /// What was compiled is paid for at this time.
     paid_at: Instant,
-}
-
-/// [`Patterns`] in a checkpoint.
-type SavedPatterns = (Vec<Box<str>>, Instant);
-
-impl From<Patterns> for SavedPatterns {
-    fn from(patterns: Patterns) -> Self {
-        (patterns.recent.into_iter().map(|(expr, _)| expr).collect(), patterns.paid_at)
-    }
-}
-
-impl From<SavedPatterns> for Patterns {
-    fn from((recent, paid_at): SavedPatterns) -> Self {
-        let compile = |expr: Box<str>| {
-            let pattern = TagPattern::new(&expr).ok();
-            (expr, pattern)
-        };
-        Self { recent: recent.into_iter().map(compile).collect(), paid_at }
-    }
 }
 
 impl Patterns {

@@ -14,8 +14,6 @@
 
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use crate::command::{OpError, Reply};
 use crate::idmap::IdMap;
 use crate::ids::OpId;
@@ -35,7 +33,7 @@ use crate::wire::serf::encode_leave_intent;
 const AGAIN_MIN: Duration = Duration::from_secs(1);
 
 /// When a member that was forced out is looked at again.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 struct Due {
     at: Instant,
     /// Its record is to be erased then.
@@ -43,7 +41,7 @@ struct Due {
 }
 
 /// Members that were forced out while they counted as alive, and those to be erased.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Forced(IdMap<Due>);
 
 /// Whether a prune waits for the member's death, and a leaver is reminded.

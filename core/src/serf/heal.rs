@@ -10,8 +10,6 @@ mod schedule;
 use core::net::SocketAddr;
 use std::collections::VecDeque;
 
-use serde::{Deserialize, Serialize};
-
 use crate::config::Mutant;
 use crate::layer::{Action, SwimCx};
 use crate::pool::NodeId;
@@ -28,7 +26,7 @@ const FORMER_MAX: usize = 128;
 const FORMER_AGE_MAX: u64 = 30 * 24 * 3_600 * SECOND;
 
 /// A member that was reaped while it was failed.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 struct Former {
     node: NodeId,
     addr: SocketAddr,
@@ -36,7 +34,7 @@ struct Former {
 }
 
 /// The search for absent members.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Heal {
     /// Oldest first.
     former: VecDeque<Former>,
@@ -45,16 +43,12 @@ pub(super) struct Heal {
     /// No ping of an absent member starts an attempt before this time.
     quiet_until: Instant,
     /// When the timer last fired.
-    #[serde(default)]
     fired: Instant,
     /// How often it has fired.
-    #[serde(default)]
     ticks: u64,
     /// Attempts so far for failed members, and for reaped ones.
-    #[serde(default)]
     cursors: [u64; 2],
     /// The failed members at whose address a stranger was reported.
-    #[serde(default)]
     reported: Vec<NodeId>,
 }
 

@@ -4,8 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use crate::stats::{DropReason, Stats};
 use crate::time::Instant;
 use crate::trace::IntentKind;
@@ -14,7 +12,7 @@ use crate::trace::IntentKind;
 const INTENTS_MAX: usize = 16_384;
 
 /// The newest intent about one name.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Intent {
     pub(crate) kind: IntentKind,
     pub(crate) ltime: u64,
@@ -22,7 +20,7 @@ pub(crate) struct Intent {
 }
 
 /// The buffer.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Intents(BTreeMap<Box<str>, Intent>);
 
 impl Intents {

@@ -11,18 +11,15 @@ use keyring::KeyChange;
 use keys::KeyOps;
 pub(super) use keys::KeyTask;
 
-use serde::{Deserialize, Serialize};
-
 use crate::ids::{OpId, QueryId};
 use crate::keyring::Keyring;
 use crate::layer::SwimCx;
 use crate::serf::Serf;
 use crate::serf::query::Asked;
 use crate::swim::Swim;
-use crate::wire::redact::Redactor;
 
 /// State behind the own internal queries.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Internal {
     key_ops: KeyOps,
     /// Key queries whose change is not stored yet, in order, each with the ring before it.
@@ -32,13 +29,6 @@ pub(crate) struct Internal {
 }
 
 impl Internal {
-    pub(super) fn redact(&mut self, redactor: &Redactor) {
-        self.key_ops.redact(redactor);
-        for (_, keyring) in &mut self.unstored {
-            *keyring = redactor.keyring(keyring);
-        }
-    }
-
     /// The node stops: the commands that were not started.
     pub(super) fn abort(&mut self) -> impl Iterator<Item = OpId> {
         self.key_ops.abort()

@@ -2,8 +2,6 @@
 //!
 //! docs/protocol.md, "Leave". A leave is: intent spread, departure spread, a last wait. Each wait has an end.
 
-use serde::{Deserialize, Serialize};
-
 use crate::command::{OpError, Reply};
 use crate::ids::OpId;
 use crate::layer::{Action, SwimCx};
@@ -19,7 +17,7 @@ use crate::wire::serf::encode_leave_intent;
 use crate::wire::tags;
 
 /// The broadcast that somebody waits for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Broadcast {
     /// An intent of this layer.
     Intent(Ticket),
@@ -28,7 +26,7 @@ pub(super) enum Broadcast {
 }
 
 /// A command that is done when its broadcast is.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 struct Wait {
     op: OpId,
     broadcast: Broadcast,
@@ -37,7 +35,7 @@ struct Wait {
 }
 
 /// The steps of a leave.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Step {
     #[default]
     Idle,
@@ -50,13 +48,12 @@ enum Step {
 }
 
 /// A leave under way and everybody who waits for a broadcast.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Waiting {
     step: Step,
     leave_op: Option<OpId>,
     commands: Vec<Wait>,
     /// The earliest time of the departure. Sent right after the intent, it could arrive first and count as a failure.
-    #[serde(default)]
     depart_from: Instant,
 }
 

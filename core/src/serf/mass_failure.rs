@@ -14,8 +14,6 @@
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 use crate::collections::CollectTree as _;
 use crate::layer::SwimCx;
 use crate::note::Note;
@@ -31,7 +29,7 @@ const WINDOW_PER_MEMBER: u64 = 10;
 /// After this many probes without any ack or nack, the first failure suffices.
 const UNANSWERED_MIN: u32 = 3;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct MassFailure {
     /// The failed and reaped members that are not part of it. They are fewer than those that are.
     older: BTreeSet<NodeId>,

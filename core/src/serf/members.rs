@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::config::{Mutant, NAME_BYTES_KEPT_MAX};
 use crate::event::{EventMember, MemberEventKind};
@@ -24,7 +23,7 @@ use crate::trace::{EventPath, IntentKind, MemberStatus, QueueKind, Trace};
 use crate::wire::serf::encode_join_intent;
 
 /// Members that failed or left, with the time it happened. A forced leave keeps the time of the failure.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Departed {
     failed: IdSet,
     left: BTreeSet<NodeId>,

@@ -27,7 +27,6 @@ pub(crate) mod seeds;
 pub(crate) mod state;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::command::OpError;
 use crate::config::{Config, Mutant, TimerPhase};
@@ -41,7 +40,6 @@ use crate::swim::Swim;
 use crate::time::{Moment, duration_nanos};
 use crate::timers::TimerKind;
 use crate::trace::{EventPath, QueueKind};
-use crate::wire::redact::Redactor;
 use crate::wire::serf::encode_user_event;
 use clock::LamportClock;
 use coordinates::Coordinates;
@@ -58,7 +56,7 @@ use pipeline::Pipeline;
 use query::Queries;
 
 /// Where this node stands in its own life.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Life {
     Alive,
     /// The leave is announced; intents about ourselves are not refuted any more.
@@ -68,7 +66,7 @@ pub(crate) enum Life {
 }
 
 /// Serf state of one node.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct Serf {
     pub(crate) life: Life,
     /// Orders join and leave intents.
@@ -91,38 +89,18 @@ pub(crate) struct Serf {
     /// While members are absent.
     heal: Option<Box<heal::Heal>>,
     pace: pace::Pace,
-    #[serde(default)]
     pub(crate) catch_up: CatchUp,
     /// The digest of the seed list.
-    #[serde(default)]
     seed_list: Option<u32>,
     /// The application has told this node to join another one.
-    #[serde(default)]
     has_joined_other: bool,
     /// Once the driver has named any.
-    #[serde(default)]
     seeds: Option<Box<seeds::Seeds>>,
-    #[serde(default)]
     mass_failure: Option<Box<mass_failure::MassFailure>>,
-    #[serde(default)]
     recent: resend::Recent,
 }
 
 impl Serf {
-    /// Replaces every key and payload that this layer holds.
-    pub(crate) fn redact(&mut self, redactor: &Redactor) {
-        self.keyring = redactor.keyring(&self.keyring);
-        self.outgoing.redact(redactor);
-        self.recent.redact(redactor);
-        self.events.redact(redactor);
-        self.newcomer.iter_mut().for_each(|newcomer| newcomer.redact(redactor));
-        self.pace.redact(redactor);
-        self.pipeline.redact(redactor);
-        self.internal.redact(redactor);
-        self.redact_own_queries();
-        self.redact_held_queries(redactor);
-    }
-
     /// `restored`: clocks of the snapshot, as they were last used. Absurd ones are not believed.
     pub(crate) fn new(config: &Config, restored: Clocks, rng: &mut Rng) -> Self {
         let reconnect = duration_nanos(config.reconnect_interval);

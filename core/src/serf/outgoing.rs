@@ -10,7 +10,6 @@
 use core::cmp::Reverse;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::order::rank;
@@ -23,7 +22,6 @@ use crate::swim::Swim;
 use crate::time::{Instant, duration_nanos};
 use crate::timers::TimerKind;
 use crate::trace::{QueueKind, Trace};
-use crate::wire::redact::Redactor;
 
 pub(crate) const KINDS: [QueueKind; 3] = [QueueKind::Intent, QueueKind::Query, QueueKind::Event];
 
@@ -37,16 +35,14 @@ const BACKLOG_PACKETS: usize = 3;
 const REPEATED_MAX: usize = 8;
 
 /// What waits to be gossiped.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct Outgoing {
     /// Whether nothing waits: asked for every packet.
     empty: bool,
     /// Messages that were ever queued.
     pushed: u64,
-    #[serde(default)]
     pub(crate) shares: Shares,
     /// Until then, the node counts as having queued a burst of user events or queries.
-    #[serde(default)]
     pub(super) burst_until: Instant,
     /// Boxed: mostly empty, and what a node touches for every packet is better kept together.
     queues: Box<[BroadcastQueue<Bytes>; 3]>,
@@ -65,12 +61,6 @@ impl Default for Outgoing {
 }
 
 impl Outgoing {
-    pub(super) fn redact(&mut self, redactor: &Redactor) {
-        for message in self.queues.iter_mut().flat_map(BroadcastQueue::items_mut) {
-            *message = redactor.serf_message(message);
-        }
-    }
-
     /// Whether nothing waits.
     pub(crate) fn is_empty(&self) -> bool {
         self.empty

@@ -13,7 +13,6 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::command::{OpError, Reply};
 use crate::config::Config;
@@ -25,7 +24,6 @@ use crate::serf::{Life, Serf};
 use crate::swim::Swim;
 use crate::time::{Instant, SECOND};
 use crate::trace::{EventPath, QueueKind};
-use crate::wire::redact::Redactor;
 
 /// During a flood the queue may hold this fraction of the Lamport window. The rest is for receivers that lag behind.
 const WINDOW_DIVISOR: usize = 4;
@@ -37,7 +35,7 @@ const FLOOD_PAUSE: u64 = 5 * SECOND;
 const DELAYED_MAX: usize = 65_536;
 
 /// An event whose command has not completed.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Delayed {
     op: OpId,
     name: Box<str>,
@@ -46,30 +44,20 @@ pub(super) struct Delayed {
 }
 
 /// Own events that wait for room in the queue.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Pace {
     pub(super) delayed: VecDeque<Delayed>,
     /// From then on the next event is sent whatever the queue holds.
     free_at: Instant,
     /// Own events from the oldest one that is still queued on; `None` for those that no longer are.
-    #[serde(default)]
     sent: VecDeque<Option<Ticket>>,
     /// How many of them are still queued.
-    #[serde(default)]
     queued: usize,
-    #[serde(default)]
     flood_until: Instant,
-    #[serde(skip)]
     pub(super) unsent: Option<Box<super::flush::Unsent>>,
 }
 
 impl Pace {
-    pub(super) fn redact(&mut self, redactor: &Redactor) {
-        for event in &mut self.delayed {
-            event.payload = redactor.secret(&event.payload);
-        }
-    }
-
     /// An own event has left the queue.
     fn release(&mut self, ticket: Ticket) {
         self.queued -= 1;

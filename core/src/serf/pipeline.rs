@@ -2,8 +2,6 @@
 //!
 //! docs/protocol.md, "Event pipeline". The snapshot hears everything before it is coalesced, internal queries too.
 
-use serde::{Deserialize, Serialize};
-
 use crate::config::{Config, Mutant};
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, QueryEvent, UserEvent};
 use crate::layer::{Action, SwimCx};
@@ -16,10 +14,9 @@ use crate::stats::bump;
 use crate::time::Instant;
 use crate::timers::TimerKind;
 use crate::trace::{EventPath, Trace};
-use crate::wire::redact::Redactor;
 
 /// What events pass through. Each part is there only if the settings ask for it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct Pipeline {
     recorder: Option<Box<Recorder>>,
     members: Option<Box<MemberCoalescer>>,
@@ -27,10 +24,6 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    pub(super) fn redact(&mut self, redactor: &Redactor) {
-        self.users.iter_mut().for_each(|users| users.redact(redactor));
-    }
-
     /// `recorded`: what the snapshot says already.
     pub(crate) fn new(config: &Config, recorded: Clocks) -> Self {
         let members = MemberCoalescer::new(config.coalesce_period, config.quiescent_period);

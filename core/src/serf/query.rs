@@ -19,8 +19,6 @@ use ask::Own;
 pub(super) use ask::{Purpose, default_timeout};
 use ring::{Place, Ring};
 
-use serde::{Deserialize, Serialize};
-
 use crate::ids::QueryId;
 use crate::serf::clock::LamportClock;
 use crate::serf::filter::Patterns;
@@ -32,7 +30,7 @@ pub(super) const INTERNAL_PREFIX: &str = "_serf_";
 const MESSAGE_BYTES_MAX: usize = 65_000;
 
 /// Query state of one node.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct Queries {
     clock: LamportClock,
     /// Queries before this time are not wanted (set by a snapshot).
@@ -44,9 +42,7 @@ pub(crate) struct Queries {
     open: BTreeMap<QueryId, Open>,
     /// Tag expressions of received queries.
     patterns: Patterns,
-    #[serde(default)]
     stagger: stagger::Stagger,
-    #[serde(default)]
     restart: Option<restart::Restart>,
 }
 

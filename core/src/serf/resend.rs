@@ -14,7 +14,6 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::Serf;
 use super::order::{Rank, rank};
@@ -26,7 +25,6 @@ use crate::queue::Ticket;
 use crate::swim::Swim;
 use crate::time::{Instant, duration_nanos};
 use crate::trace::QueueKind;
-use crate::wire::redact::Redactor;
 use crate::wire::serf::{decode_query, encode_query};
 
 /// A message is kept for this many probe intervals. That covers a few probes that stay on the node's own side, and the search.
@@ -38,7 +36,7 @@ const KEPT_BYTES_MAX: usize = 32 * 1_024;
 const BURST_BYTES: usize = 700;
 
 /// The user events and queries that this node has queued lately, both its own and those that it forwards.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Recent {
     /// Oldest first.
     messages: VecDeque<Queued>,
@@ -46,17 +44,11 @@ pub(super) struct Recent {
     joined_at: Option<Instant>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 struct Queued {
     at: Instant,
     ticket: Ticket,
     message: Bytes,
-}
-
-impl Recent {
-    pub(super) fn redact(&mut self, redactor: &Redactor) {
-        self.messages.iter_mut().for_each(|it| it.message = redactor.serf_message(&it.message));
-    }
 }
 
 impl Serf {

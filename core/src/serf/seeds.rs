@@ -32,8 +32,6 @@
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
-
 use crate::collections::CollectTree as _;
 use crate::config::StateRules;
 use crate::layer::SwimCx;
@@ -54,7 +52,7 @@ const FRESH_FOR: u64 = 5 * SECOND;
 /// Beyond so many addresses, those that are no longer listed are forgotten. Until then they outlast a failed DNS lookup.
 const SEEDS_MAX: usize = 1_024;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 struct Seed {
     /// The member that was last seen at this address.
     member: Option<NodeId>,
@@ -68,16 +66,14 @@ struct Seed {
 }
 
 /// What a node has seen at the addresses of its seeds.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Seeds {
     by_addr: BTreeMap<SocketAddr, Seed>,
     /// This node has known another member.
     has_met: bool,
     /// The digest of the addresses of the last check.
-    #[serde(default)]
     digest: Option<u32>,
     /// The address of that check, if it had just one.
-    #[serde(default)]
     only: Option<SocketAddr>,
 }
 

@@ -3,10 +3,8 @@
 //! With LAN and WAN settings, a nack takes longer than a healthy node's window. The first failed probe therefore raises the score by the
 //! number of relays, and later nacks arrive in time.
 
-use serde::{Deserialize, Serialize};
-
 /// Score 0 is healthy; the probe window is multiplied by score + 1.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Awareness {
     score: u32,
     limit: u32,

@@ -1,12 +1,10 @@
 //! The membership facts that wait in the broadcast queue.
 
-use serde::{Deserialize, Serialize};
-
 use crate::layer::Name;
 use crate::pool::{NodeId, Pool, ProfileId};
 
 /// A membership fact waiting to be gossiped; it becomes a message when it is sent.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Fact {
     Alive { profile: ProfileId, incarnation: u32 },
     Suspect { node: NodeId, incarnation: u32, from: Name },
@@ -14,8 +12,7 @@ pub(crate) enum Fact {
 }
 
 /// A [`Fact`] in half the memory: after a partition, each node queues one about every member.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(from = "Fact", into = "Fact")]
+#[derive(Clone, Debug)]
 pub(crate) enum PackedFact {
     Alive(ProfileId, u32),
     Suspect(NodeId, u32, NodeId),

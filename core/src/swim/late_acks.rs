@@ -17,8 +17,6 @@
 //!
 //! No late ack revives a dead member.
 
-use serde::{Deserialize, Serialize};
-
 use crate::layer::SwimCx;
 use crate::swim::suspicion::Sent;
 use crate::time::{Instant, duration_nanos};
@@ -31,16 +29,15 @@ const RECENT_MAX: usize = 6;
 /// An ack counts for at most this many probe intervals.
 const MEMORY_INTERVALS: u32 = 30;
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(super) struct LateAcks {
     /// The last probes whose window has ended without an ack in a datagram, oldest first.
     ended: Vec<Sent>,
     /// The late ones among the last [`RECENT_MAX`] acks, oldest first.
-    #[serde(default)]
     late: Vec<LateAck>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 struct LateAck {
     arrived_at: Instant,
     /// The round-trip time in nanoseconds.

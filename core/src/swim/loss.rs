@@ -15,8 +15,6 @@
 //! makes the node *congested* for ten probe intervals. A congested node assumes no loss, and starts no search, because more transmissions
 //! do harm on a full line.
 
-use serde::{Deserialize, Serialize};
-
 use crate::layer::SwimCx;
 use crate::swim::Swim;
 use crate::time::Instant;
@@ -29,7 +27,7 @@ const SILENT_MIN: usize = 8;
 const SILENT_DIVISOR: usize = 32;
 
 /// Until when each sign counts.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(super) struct Loss {
     /// A relay has brought the ack for a probe of this node.
     own_until: Instant,

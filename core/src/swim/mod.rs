@@ -27,7 +27,6 @@ use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::config::{Config, Identity, StateRules, TimerPhase};
@@ -54,7 +53,7 @@ use table::MemberTable;
 pub(crate) use table::{Baseline, Member, Record};
 
 /// The membership state machine of one node.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(crate) struct Swim {
     me: NodeId,
     bind_port: u16,
@@ -65,15 +64,12 @@ pub(crate) struct Swim {
     table: MemberTable,
     suspicions: PagedMap<Box<Suspicion>>,
     /// Some of those that have all their confirmations. It spares most `suspect` messages a cache miss.
-    #[serde(skip)]
     confirmed: IdSet,
-    #[serde(rename = "heirs")]
     pending_addresses: IdMap<pending_address::PendingAddress>,
     awareness: Awareness,
     probe: Option<ProbeRound>,
     probe_missed: bool,
     /// Probes that have failed since the last ack or nack.
-    #[serde(default)]
     unanswered_probes: u32,
     relays: BTreeMap<u32, Relay>,
     /// At another address that claims the own name.
@@ -81,13 +77,9 @@ pub(crate) struct Swim {
     queue: BroadcastQueue<PackedFact>,
     gossip_phase: u64,
     spread: spread::Spread,
-    #[serde(default)]
     loss: loss::Loss,
-    #[serde(default)]
     returns: returns::Returns,
-    #[serde(default)]
     reach: reach::Reach,
-    #[serde(default)]
     late_acks: late_acks::LateAcks,
     /// The random wait before the first push/pull period is over.
     push_pull_staggered: bool,

@@ -5,8 +5,6 @@
 //!
 //! That needs `dead_names_move`, and a claim with a greater incarnation. The claim is kept for 30 probe intervals.
 
-use serde::{Deserialize, Serialize};
-
 use crate::layer::SwimCx;
 use crate::pool::{NodeId, Profile};
 use crate::swim::{AliveClaim, Member, Swim};
@@ -18,7 +16,7 @@ use crate::trace::Cause;
 const PROBES: u64 = 30;
 
 /// A claim of a name, from another address and with a greater incarnation.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct PendingAddress {
     profile: Profile,
     incarnation: u32,

@@ -8,8 +8,6 @@
 
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
-
 use crate::config::Mutant;
 use crate::layer::{Name, Send, SwimCx};
 use crate::note::Note;
@@ -28,7 +26,7 @@ const STREAM_PING_PROTOCOL: u8 = 3;
 const NACK_PROTOCOL: u8 = 4;
 
 /// The one probe in flight.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(super) struct ProbeRound {
     target: NodeId,
     /// The record when the round began: the verdict is about this incarnation.
@@ -42,10 +40,8 @@ pub(super) struct ProbeRound {
     nacks_received: u32,
     stream_acked: bool,
     /// The ping could not leave this machine.
-    #[serde(default)]
     is_unsent: bool,
     /// When the relays were asked.
-    #[serde(default)]
     asked_at: Instant,
 }
 

@@ -21,7 +21,6 @@
 //!   probably congested, and more pings would prolong that.
 //! - The node is congested by a burst of its own (`loss.rs`).
 
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::layer::{Send, SwimCx};
@@ -45,7 +44,7 @@ const INDIRECT_ACKS_UNDER_LOSS: u32 = 2;
 /// This many answered probes in a row show that the cut is over.
 const GOOD_PROBES: u8 = 3;
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(super) struct Reach {
     /// The members that have answered a search. The list is emptied when the cut is over.
     reachable: Vec<NodeId>,
@@ -59,11 +58,10 @@ pub(super) struct Reach {
     next_search_at: Instant,
     search: Option<Box<Search>>,
     /// The current input has brought the first answer of a search.
-    #[serde(skip)]
     has_first_answer: bool,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 struct Search {
     /// When the next step is due. Its timer is `Suspicion` with the node's own id.
     due: Instant,
@@ -73,7 +71,7 @@ struct Search {
     answered: Vec<NodeId>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 enum Stage {
     /// Nacks can arrive after their probe has ended. This many more of them call the search off.
     AwaitsNacks {
@@ -85,7 +83,7 @@ enum Stage {
 }
 
 /// Visits each place of the member table once. Its steps are long, because neighbors in the table often share a rack.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 struct Walk {
     place: usize,
     stride: usize,

@@ -2,8 +2,6 @@
 
 use core::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
-
 use crate::layer::{Name, Send, SwimCx};
 use crate::stats::DropReason;
 use crate::swim::Swim;
@@ -14,7 +12,7 @@ use crate::timers::TimerKind;
 const RELAYS_MAX: usize = 4_096;
 
 /// One probe relayed for somebody.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(super) struct Relay {
     asker: SocketAddr,
     asker_seq_no: u32,

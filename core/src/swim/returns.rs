@@ -7,8 +7,6 @@
 //! jitter of ±50 %. After 15 s it is regular again. These times scale with the shorter of `push_pull_interval` and `reconnect_interval`.
 //! In the long run, a regular period has at most 16 early push/pulls.
 
-use serde::{Deserialize, Serialize};
-
 use crate::rng::Rng;
 use crate::time::Instant;
 
@@ -21,7 +19,7 @@ const SHORTEST_DIVISOR: u64 = 15;
 const EARLY_MAX: u64 = 16;
 
 /// The returns of absent members. Durations are in nanoseconds, and `base` is 30 s by default.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(super) struct Returns {
     count: u32,
     since: Instant,

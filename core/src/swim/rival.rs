@@ -5,7 +5,6 @@
 use core::net::SocketAddr;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::layer::{Action, Name, Rival, Send, SwimCx, Upcall};
 use crate::msg::swim::{Dead, Source};
@@ -16,7 +15,7 @@ use crate::trace::{Accusation, MemberState, Trace};
 use crate::wire::swim::dead_len;
 
 /// The look under way.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Look {
     at: ProfileId,
     /// All pings of one look share it; late answers to an earlier look do not count.

@@ -9,8 +9,6 @@
 //! With `ring_gossip`, the neighbors of the three rounds are the next live member, then the previous one, and then the second next. That
 //! rule does not apply with `gossip_nodes = 1`, or if a round reaches all members anyway.
 
-use serde::{Deserialize, Serialize};
-
 use crate::layer::SwimCx;
 use crate::pool::NodeId;
 use crate::swim::Swim;
@@ -32,7 +30,7 @@ enum Neighbor {
 }
 
 /// What the newest broadcast is still owed.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(super) struct Spread {
     /// Broadcasts that were ever queued, at the end of the last input.
     pushed: u64,
@@ -43,16 +41,12 @@ pub(super) struct Spread {
     /// Index of the next neighbor.
     turn: u8,
     /// The current input starts no eager round.
-    #[serde(skip)]
     is_held: bool,
     /// When the next batch of broadcasts ripens.
-    #[serde(default)]
     late_at: Option<Instant>,
     /// The gossip timer waits for that.
-    #[serde(default)]
     is_asleep: bool,
     /// A batch has ripened since the last round.
-    #[serde(default)]
     is_late: bool,
 }
 

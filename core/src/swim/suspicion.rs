@@ -2,7 +2,6 @@
 
 mod accusers;
 
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use self::accusers::{Accusers, Tally, short_hash};
@@ -14,8 +13,7 @@ use crate::time::{Instant, SECOND, duration_nanos};
 const LAN_TIMEOUT: u64 = 4 * SECOND;
 
 /// One running suspicion.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(from = "Saved", into = "Saved")]
+#[derive(Clone, Debug)]
 pub(crate) struct Suspicion {
     start: Instant,
     min: u64,
@@ -28,45 +26,8 @@ pub(crate) struct Suspicion {
 const _: () =
     assert!(size_of::<Suspicion>() <= 72, "a partition causes one for each pair of members");
 
-/// A suspicion in a flight recording. One that has all its confirmations needs neither its accusers nor its longest timeout.
-#[derive(Serialize, Deserialize)]
-struct Saved {
-    start: Instant,
-    min: u64,
-    max: u64,
-    confirmations_max: u32,
-    confirmations: u32,
-    accusers: SmallVec<[u64; 3]>,
-    deadline: Instant,
-    check: Option<Check>,
-}
-
-impl From<Suspicion> for Saved {
-    fn from(it: Suspicion) -> Self {
-        let ((confirmations, confirmations_max), (min, max)) = (it.confirmations(), it.bounds());
-        let accusers =
-            it.accusers.tally().into_iter().flat_map(|it| it.names).map(u64::from).collect();
-        let Suspicion { start, deadline, check, .. } = it;
-        Self { start, min, max, confirmations_max, confirmations, accusers, deadline, check }
-    }
-}
-
-impl From<Saved> for Suspicion {
-    fn from(it: Saved) -> Self {
-        let Saved { start, min, max, confirmations_max: wanted, deadline, check, .. } = it;
-        let accusers = if it.confirmations >= wanted {
-            Accusers::Enough(wanted)
-        } else {
-            let max_mult = u32::try_from(max.div_ceil(min.max(1))).unwrap_or(u32::MAX);
-            let names = it.accusers.into_iter().map(short_hash).collect();
-            Tally { names, wanted, max_mult }.into()
-        };
-        Self { start, min, accusers, deadline, check }
-    }
-}
-
 /// This node's own test of a suspect; see [`super::verify`].
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Check {
     /// When the next step is due. It has a timer of its own.
     pub(super) due: Maybe<Instant>,
@@ -79,18 +40,16 @@ pub(super) struct Check {
     /// Confirmations do not move the deadline before this time.
     pub(super) not_before: Instant,
     /// Set while the node follows a verdict before its own shortest timeout: the number of pings that it still has to send.
-    #[serde(default)]
     pub(super) pings_left: Option<u8>,
 }
 
 /// When a ping was sent, and its sequence number. Packed, because a partition causes one for each pair of members.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 #[repr(C, packed(4))]
 pub(super) struct Sent(pub(super) Instant, pub(super) u32);
 
 /// An `Option` that takes no more room than its value: a time that never comes stands for `None`.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-#[serde(from = "Option<T>", into = "Option<T>")]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Maybe<T: Timed>(T);
 
 /// A value with a time.
@@ -211,6 +170,7 @@ impl Suspicion {
     }
 
     /// Shortest and longest timeout in nanoseconds. Once it has all its confirmations, both are the same.
+    #[cfg(test)]
     pub(crate) fn bounds(&self) -> (u64, u64) {
         (
             self.min,
@@ -287,26 +247,6 @@ mod tests {
         assert_eq!((seconds(&suspicion), suspicion.confirmations()), (12, (0, 3)));
         assert!((2..=4).all(|accuser| suspicion.confirm(accuser)));
         assert_eq!(seconds(&suspicion), 2);
-    }
-
-    #[test]
-    fn a_saved_suspicion_goes_on_as_the_original() {
-        for wanted in [1, 2, 6] {
-            let mut options = Options::lan();
-            options.lifeguard.confirmations = Some(wanted);
-            let config = options.validate().expect("valid");
-            let mut original = Suspicion::new(&config, 100, u64::MAX, Instant::ZERO);
-            for accuser in [u64::MAX, 1, 1, u64::MAX, 2, 3, 4, 2, 5, 6, 7] {
-                let bytes = rmp_serde::to_vec_named(&original).expect("plain data");
-                let mut copy: Suspicion = crate::unpack::from_slice(&bytes).expect("a suspicion");
-                assert_eq!(copy.confirm(accuser), original.confirm(accuser));
-                assert_eq!(
-                    (copy.deadline(), copy.confirmations()),
-                    (original.deadline(), original.confirmations())
-                );
-            }
-            assert_eq!((seconds(&original), original.confirmations()), (8, (wanted, wanted)));
-        }
     }
 
     #[test]

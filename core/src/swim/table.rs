@@ -5,7 +5,6 @@ mod permutation;
 mod ring;
 mod rows;
 
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::collections::Order as _;
@@ -20,7 +19,7 @@ use ring::Ring;
 use rows::Rows;
 
 /// One member as the observer sees it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Member {
     pub(crate) profile: ProfileId,
     pub(crate) incarnation: u32,
@@ -36,7 +35,7 @@ pub(crate) struct Record {
 }
 
 /// Members per version bytes, for the push/pull version check.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct VsnCount {
     pub(crate) vsn: Vsn,
     pub(crate) alive: u32,
@@ -44,7 +43,7 @@ pub(crate) struct VsnCount {
 }
 
 /// All members one node knows, itself included.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct MemberTable {
     rows: Rows,
     ring: Ring,

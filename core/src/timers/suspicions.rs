@@ -106,15 +106,6 @@ impl Suspicions {
     pub(super) fn first(&self) -> Option<Due> {
         self.near.last().copied()
     }
-
-    /// Earliest first.
-    pub(super) fn into_sorted(self) -> impl Iterator<Item = Due> {
-        let far = self.far.map_or_else(Vec::new, |mut far| {
-            far.apply_log();
-            far.sorted
-        });
-        far.into_iter().chain(self.near).rev()
-    }
 }
 
 #[cfg(test)]
@@ -136,7 +127,12 @@ mod tests {
                 set.set(due, is_on);
                 _ = if is_on { tree.insert(due) } else { tree.remove(&due) };
                 assert_eq!(set.first(), tree.first().copied());
-                assert!(step % 97 != 0 || set.clone().into_sorted().eq(tree.iter().copied()));
+                if step % 97 == 0 {
+                    let mut rest = set.clone();
+                    let drained =
+                        core::iter::from_fn(|| rest.first().inspect(|it| rest.set(*it, false)));
+                    assert!(drained.eq(tree.iter().copied()));
+                }
             }
         }
     }

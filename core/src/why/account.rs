@@ -1,36 +1,52 @@
 //! The evidence of a flight recording, put together from its conclusions. It needs no node.
 
-use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
-use super::conclusions::Conclusions;
+use super::conclusions::{Conclusions, Dated};
+use super::episode::WallTime;
 use super::evidence::{Entry, Evidence, What};
 use super::observer::Observer;
+use super::timeline::Timeline;
 use super::{Explanation, Observation, View};
 use crate::pool::{NodeId, Pool};
 use crate::time::Instant;
 
-/// All that a recorded node has observed. Its ids are its own, because a node reuses the ids of reaped members.
+/// All that a recorded agent has observed, across its restarts. The ids and the clock are the account's own, because a node
+/// reuses the ids of reaped members, and each process starts its clock at zero.
 #[derive(Debug)]
 pub struct Account {
     evidence: Evidence,
     observer: Observer,
     names: Pool,
-    /// The account's id for each id that the node has used since its last checkpoint.
+    /// The account's id for each id that the frames may use at present.
     ids: BTreeMap<NodeId, NodeId>,
-    /// The time of the first checkpoint.
+    timeline: Timeline,
     start: Option<Instant>,
+    /// The only member, besides the observer, whose evidence is kept.
+    subject: Option<NodeId>,
 }
 
 impl Account {
-    pub(crate) fn new() -> Self {
+    /// An empty account of all members.
+    #[must_use]
+    pub fn of_all() -> Self {
         Self {
             evidence: Evidence::unbounded(),
             observer: Observer::new(NodeId(0)),
             names: Pool::new(1),
             ids: BTreeMap::new(),
+            timeline: Timeline::default(),
             start: None,
+            subject: None,
         }
+    }
+
+    /// An empty account that keeps only what explains the member `name`.
+    #[must_use]
+    pub fn of_member(name: &str) -> Self {
+        let mut account = Self::of_all();
+        account.subject = Some(account.names.intern(name));
+        account
     }
 
     /// The recorded node.
@@ -45,22 +61,36 @@ impl Account {
         self.names.name(id)
     }
 
-    /// The time of the first checkpoint.
+    /// The time of the oldest frame.
     #[must_use]
     pub fn start(&self) -> Instant {
         self.start.unwrap_or_default()
     }
 
-    /// The time of the last input.
+    /// The time of the newest frame.
     #[must_use]
     pub fn end(&self) -> Instant {
         self.observer.now
     }
 
-    /// As [`Evidence::explain`], at the end of the recording.
+    /// The Unix time in nanoseconds that the agent's wall clock showed at a time of this account.
     #[must_use]
-    pub fn explain(&self, name: &str, clock: &dyn Fn(Instant) -> String) -> Option<Explanation> {
-        Some(self.evidence.explain_for(&self.observer, &self.names, self.names.find(name)?, clock))
+    pub fn wall(&self, at: Instant) -> u64 {
+        self.timeline.wall(at)
+    }
+
+    /// As [`Evidence::explain_at`], at the end of the recording. `at` is a Unix time in nanoseconds.
+    #[must_use]
+    pub fn explain(
+        &self,
+        name: &str,
+        at: Option<u64>,
+        clock: &dyn Fn(Instant) -> String,
+    ) -> Option<Explanation> {
+        let subject = self.names.find(name).filter(|it| self.observer.members.contains_key(it))?;
+        let wall = |at| self.wall(at);
+        let at = at.map(|at| WallTime { at, wall: &wall });
+        Some(self.evidence.explain_for(&self.observer, &self.names, subject, at, clock))
     }
 
     /// All evidence, oldest first.
@@ -69,14 +99,71 @@ impl Account {
         self.evidence.observations(&self.observer, &self.names, clock)
     }
 
-    /// Adds the conclusions of the next frame. Returns `None` if they do not name their observer.
-    pub(crate) fn add(&mut self, frame: Conclusions, is_checkpoint: bool) -> Option<()> {
-        let Self { evidence, observer, names, ids, .. } = self;
+    /// Adds the next frame of format 3. Returns `None` if it does not name its observer.
+    pub(crate) fn add(&mut self, frame: Dated, is_roster: bool) -> Option<()> {
+        let Dated { run, origin_unix_nanos, conclusions: mut frame } = frame;
+        if self.timeline.advance(run, origin_unix_nanos, self.end()) {
+            self.restart();
+        }
+        let first = frame.entries.iter().map(|(_, entry)| entry.at).fold(frame.now, Instant::min);
+        self.start.get_or_insert(self.timeline.place(first));
+        self.ids.clear();
+        for member in &mut frame.members {
+            // The incidents of a reaped member still need its address, to which undecryptable datagrams are attributed.
+            let known = self.names.find(&member.name).and_then(|id| self.observer.member(id).0);
+            member.addr = member.addr.or(known);
+        }
+        self.take_in(&mut frame)?;
+        let Self { evidence, timeline, .. } = self;
+        if let Some(outages) = frame.outages {
+            evidence.link.outages.pop_back_if(|it| it.until == Instant::MAX);
+            for mut outage in outages {
+                (outage.from, outage.until) =
+                    (timeline.place(outage.from), timeline.place(outage.until));
+                evidence.link.outages.push_back(outage);
+            }
+        }
+        let senders = frame.undecryptable.into_iter().flatten();
+        evidence.undecryptable.extend(senders.map(|it| (it.0, it.1, timeline.place(it.2))));
+        if is_roster {
+            self.note_views(What::Seen, Vec::from_iter(self.ids.values().copied()));
+        }
+        Some(())
+    }
+
+    /// Adds the next frame of format 2. Returns `None` if it does not name its observer.
+    pub(crate) fn add_of_format_2(
+        &mut self,
+        mut frame: Conclusions,
+        is_checkpoint: bool,
+        origin_unix_nanos: u64,
+    ) -> Option<()> {
+        self.timeline.advance(0, origin_unix_nanos, self.end());
         let start = *self.start.get_or_insert(frame.now);
         if is_checkpoint {
-            ids.clear();
-            observer.forget_members();
+            self.ids.clear();
+            self.observer.forget_members();
         }
+        self.take_in(&mut frame)?;
+        // The node also remembers trouble from before the oldest frame, whose observations are overwritten.
+        if let Some(outages) = frame.outages {
+            self.evidence.link.outages = outages;
+            self.evidence.link.outages.retain(|it| it.until >= start);
+        }
+        if let Some(undecryptable) = frame.undecryptable {
+            self.evidence.undecryptable = undecryptable;
+            self.evidence.undecryptable.retain(|it| it.2 >= start);
+        }
+        if is_checkpoint {
+            let present = self.observer.members.iter().filter(|(_, (addr, _))| addr.is_some());
+            self.note_views(What::Held, present.map(|(id, _)| *id).collect());
+        }
+        Some(())
+    }
+
+    /// Takes in the members, the entries and the observer's state, which both formats store alike.
+    fn take_in(&mut self, frame: &mut Conclusions) -> Option<()> {
+        let Self { evidence, observer, names, ids, timeline, subject, .. } = self;
         for member in &frame.members {
             let id = names.intern(&member.name);
             ids.insert(member.id, id);
@@ -84,66 +171,49 @@ impl Account {
         }
         let own = |id: NodeId| ids.get(&id).copied();
         observer.id = own(frame.observer)?;
-        (observer.now, observer.probe_interval) = (frame.now, frame.probe_interval);
+        (observer.now, observer.probe_interval) = (timeline.place(frame.now), frame.probe_interval);
         observer.is_link_lossy = frame.is_link_lossy;
-        observer.silent = frame.silent.into_iter().filter_map(own).collect();
-        for (id, mut entry) in frame.entries {
+        observer.silent = frame.silent.drain(..).filter_map(own).collect();
+        let is_kept = |id: &NodeId| subject.is_none_or(|it| it == *id) || *id == observer.id;
+        for (id, mut entry) in frame.entries.drain(..) {
+            let Some(id) = own(id).filter(is_kept) else { continue };
             entry.what.map_accuser(&own);
-            own(id).into_iter().for_each(|id| evidence.push(id, entry));
-        }
-        // The node also remembers trouble from before the oldest frame, whose observations are overwritten.
-        if let Some(outages) = frame.outages {
-            evidence.link.outages = outages;
-            evidence.link.outages.retain(|it| it.until >= start);
-        }
-        if let Some(undecryptable) = frame.undecryptable {
-            evidence.undecryptable = undecryptable;
-            evidence.undecryptable.retain(|it| it.2 >= start);
-        }
-        if is_checkpoint {
-            self.note_views(What::Held);
+            entry.sender = entry.sender.and_then(own);
+            (entry.at, entry.last) = (timeline.place(entry.at), timeline.place(entry.last));
+            if let What::Timer { deadline, .. } = &mut entry.what {
+                *deadline = timeline.place(*deadline);
+            }
+            evidence.push(id, entry);
         }
         Some(())
     }
 
-    /// The inputs from `from` to `until` cannot be replayed, so the node's views are unknown until its next checkpoint.
-    pub(crate) fn interrupt(&mut self, from: Instant, until: Instant) {
-        let observer = &mut self.observer;
-        observer.members.values_mut().for_each(|member| member.1 = View::Unknown);
-        observer.unreplayed.push((from, until));
-        observer.now = from;
-        self.note_views(What::Unreplayed);
-        self.observer.now = until;
+    /// Ends the incidents and the outage that were open when the previous process ended.
+    fn restart(&mut self) {
+        let (at, observer) = (self.timeline.run_start, &mut self.observer);
+        for (id, entries) in &mut self.evidence.members {
+            if entries.back().is_some_and(|entry| entry.view.is_against()) {
+                let view = if *id == observer.id { View::Alive } else { View::Unknown };
+                entries.push_back(Entry::new(at, What::Restarted, view));
+                observer.set(*id, observer.member(*id).0, view);
+            }
+        }
+        if let Some(outage) = self.evidence.link.outages.back_mut() {
+            outage.until = outage.until.min(at);
+        }
     }
 
-    /// The other members, and the node's view of each.
-    pub(crate) fn members(&self) -> impl Iterator<Item = (NodeId, View)> {
-        let members = self.observer.members.iter().filter(|it| *it.0 != self.observer.id);
-        members.filter_map(|(id, (addr, view))| addr.map(|_| (*id, *view)))
-    }
-
-    /// The id of a member that a listed message names. Its address helps to name the senders of later messages.
-    pub(crate) fn mention(&mut self, name: &str, addr: Option<SocketAddr>) -> NodeId {
-        let id = self.names.intern(name);
-        let (known, view) = self.observer.member(id);
-        self.observer.set(id, addr.or(known), view);
-        id
-    }
-
-    pub(crate) fn member_at(&self, addr: SocketAddr) -> Option<NodeId> {
-        self.observer.member_at(addr)
-    }
-
-    /// The name of the member at an address, or else the address.
-    pub(crate) fn name_at(&self, addr: SocketAddr) -> String {
-        self.observer.name_at(addr, &self.names)
-    }
-
-    /// Notes each view that the evidence does not lead to.
-    fn note_views(&mut self, what: What) {
-        for (id, view) in self.members().collect::<Vec<_>>() {
+    /// Notes the view of each of these members, unless its evidence leads to that view.
+    fn note_views(&mut self, what: What, members: Vec<NodeId>) {
+        for id in members.into_iter().filter(|id| *id != self.observer.id) {
+            let view = self.observer.member(id).1;
             let last = self.evidence.members.get(&id).and_then(|entries| entries.back());
-            if last.is_none_or(|entry| entry.view != view) {
+            let is_news = match self.subject {
+                None => last.is_none_or(|entry| entry.view != view),
+                // That a member without any trouble is alive explains nothing.
+                Some(subject) => id == subject && last.map_or(View::Alive, |it| it.view) != view,
+            };
+            if is_news {
                 self.evidence.push(id, Entry::new(self.observer.now, what, view));
             }
         }

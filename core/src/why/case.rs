@@ -3,11 +3,11 @@
 //! `sim audit why` scores these rules against the simulator's true causes.
 
 use super::evidence::{Entry, What};
-use super::link::Link;
+use super::link::{Link, Outage};
 use super::{Diagnosis, View};
 use crate::note::StreamPing;
 use crate::time::{Instant, SECOND};
-use crate::trace::{MemberState, ProbeOutcome};
+use crate::trace::{Accusation, MemberState, ProbeOutcome};
 
 /// How long trouble is taken to have the same cause.
 pub(super) const MEMORY: u64 = 60 * SECOND;
@@ -40,7 +40,9 @@ impl Case<'_> {
             return Diagnosis::Left;
         }
         if !self.episode.iter().any(|entry| entry.view.is_against()) {
-            return self.trouble();
+            // A single late ack needs no cause. A member that answers only over TCP is never suspected, but its fault lasts.
+            let is_udp_lost = self.has(What::Probe(ProbeOutcome::Stream));
+            return if is_udp_lost { Diagnosis::UdpLost } else { Diagnosis::None };
         }
         // The first finding is nearest to the cause: a host that is down refuses connections once it has booted.
         let found = self.episode.iter().find_map(finding);
@@ -48,14 +50,17 @@ impl Case<'_> {
         self.own_fault(found).unwrap_or_else(|| self.fault_of_subject(found))
     }
 
-    /// The cause of the observer's own latest trouble.
-    pub(super) fn diagnose_self(&self, is_lossy: bool) -> Diagnosis {
+    /// The cause of the observer's own latest trouble. `outage` is its last one.
+    pub(super) fn diagnose_self(&self, outage: Option<&Outage>, is_lossy: bool) -> Diagnosis {
         let last =
             |is_it: fn(&What) -> bool| self.own.iter().rfind(|it| is_it(&it.what)).map(|it| it.at);
         let stall =
             last(|it| matches!(it, What::Stalled(_))).map(|at| (at, Diagnosis::ObserverPaused));
-        let outage = self.link.last_outage().map(|it| (it.until, Diagnosis::ObserverCutOff));
-        let accused = last(|it| matches!(it, What::Refuted { .. }));
+        let outage = outage.map(|it| (it.until, Diagnosis::ObserverCutOff));
+        // After each restart a node refutes its own outdated data, which is no accusation.
+        let accused = last(|it| {
+            matches!(it, What::Refuted { accusation: Accusation::Suspect | Accusation::Dead, .. })
+        });
         let explains =
             |(at, _): &(Instant, _)| accused.is_none_or(|it| it <= at.plus_nanos(MEMORY));
         match stall.into_iter().chain(outage).max_by_key(|(at, _)| *at).filter(explains) {
@@ -70,19 +75,6 @@ impl Case<'_> {
 
     fn has(&self, what: What) -> bool {
         self.episode.iter().any(|entry| entry.what == what)
-    }
-
-    /// Probes went badly, without a verdict.
-    fn trouble(&self) -> Diagnosis {
-        if self.has(What::Probe(ProbeOutcome::Stream)) {
-            Diagnosis::UdpLost
-        } else if self.has(What::Probe(ProbeOutcome::Late)) {
-            Diagnosis::PacketLoss
-        } else if self.has(What::Unsent) {
-            Diagnosis::ObserverCutOff
-        } else {
-            Diagnosis::None
-        }
     }
 
     /// A cause at the observer, which makes its findings about the subject worthless.
@@ -130,6 +122,10 @@ impl Case<'_> {
             Some(Diagnosis::Unreachable) | None if self.is_intermittent() => Diagnosis::PacketLoss,
             Some(found) => found,
             None if is_unanswered || is_checked => Diagnosis::Unknown,
+            // The recording has lost the beginning of this incident.
+            None if self.episode.first().is_some_and(|it| it.what == What::Seen) => {
+                Diagnosis::Unknown
+            }
             None => Diagnosis::Hearsay,
         }
     }

@@ -38,6 +38,41 @@ pub enum Diagnosis {
 }
 
 impl Diagnosis {
+    /// Its name in JSON and in lists.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::None => "none",
+            Self::Left => "left",
+            Self::WrongKey => "wrong_key",
+            Self::ProcessDown => "process_down",
+            Self::ProcessPaused => "process_paused",
+            Self::AddressReused => "address_reused",
+            Self::Unreachable => "unreachable",
+            Self::ObserverCutOff => "observer_cut_off",
+            Self::ObserverPaused => "observer_paused",
+            Self::UdpLost => "udp_lost",
+            Self::PacketLoss => "packet_loss",
+            Self::Hearsay => "hearsay",
+            Self::Rejected => "rejected",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    /// The sentence about a member that was never suspected. It has no incident whose cause could be given.
+    pub(super) fn summary_of_trouble(self, observer: &str, subject: &str) -> String {
+        let warning = if self == Self::UdpLost {
+            " Some pings were answered only over TCP; if that goes on, check that firewalls pass UDP on the gossip port.".to_owned()
+        } else if self == Self::WrongKey {
+            format!(
+                " {observer} and {subject} could not decrypt each other; compare their keyrings."
+            )
+        } else {
+            String::new()
+        };
+        format!("{observer} has not suspected it.{warning}")
+    }
+
     /// The cause as a sentence, with what to check.
     pub(super) fn summary(self, observer: &str, subject: &str) -> String {
         let cause = match self {

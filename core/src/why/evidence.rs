@@ -1,7 +1,7 @@
 //! What a node has seen of the members that gave it trouble, within bounds.
 
 use core::net::SocketAddr;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ use crate::trace::{Accusation, Cause, MemberState, MemberStatus, ProbeOutcome, T
 /// Most members with evidence.
 const MEMBERS_MAX: usize = 256;
 /// Most entries for one member.
-const ENTRIES_MAX: usize = 48;
+pub(super) const ENTRIES_MAX: usize = 48;
 /// Most unanswered pings whose late ack is recognized, and most addresses whose undecryptable datagrams are counted.
 const PENDING_MAX: usize = 64;
 
@@ -38,10 +38,12 @@ pub(super) type Undecryptable = VecDeque<(SocketAddr, u64, Instant)>;
 /// Flight recordings store this and [`Entry`]: `conclusions.rs` says how they may change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) enum What {
-    /// The view in a checkpoint of a recording.
+    /// The view in a checkpoint of a recording of format 2.
     Held,
-    /// A period of a recording begins that cannot be replayed.
-    Unreplayed,
+    /// The view in a roster of a recording.
+    Seen,
+    /// Another process has continued the recording.
+    Restarted,
     Edge {
         to: Option<MemberState>,
         incarnation: u32,
@@ -79,6 +81,16 @@ pub(super) enum What {
 }
 
 impl What {
+    pub(super) const fn accuser(self) -> Option<NodeId> {
+        if let Self::Refuted { accuser, .. }
+        | Self::Deferred { accuser }
+        | Self::Edge { cause: Cause::Gossip { from: accuser }, .. } = self
+        {
+            return accuser;
+        }
+        None
+    }
+
     /// Replaces the id of the accuser, if there is one.
     pub(super) fn map_accuser(&mut self, map: &dyn Fn(NodeId) -> Option<NodeId>) {
         if let Self::Refuted { accuser, .. }
@@ -102,11 +114,23 @@ pub(super) struct Entry {
     pub(super) last: Instant,
     /// The observer's probes of other members showed packet loss at that time.
     pub(super) is_link_lossy: bool,
+    /// The member that had the address of `source`. Only recordings of format 3 note it.
+    #[serde(default)]
+    pub(super) sender: Option<NodeId>,
 }
 
 impl Entry {
     pub(super) const fn new(at: Instant, what: What, view: View) -> Self {
-        Self { at, source: Source::Own, what, view, repeats: 0, last: at, is_link_lossy: false }
+        Self {
+            at,
+            source: Source::Own,
+            what,
+            view,
+            repeats: 0,
+            last: at,
+            is_link_lossy: false,
+            sender: None,
+        }
     }
 }
 
@@ -114,7 +138,7 @@ impl Entry {
 /// leaves none.
 #[derive(Debug, Default)]
 pub struct Evidence {
-    /// Keep everything, first contacts included.
+    /// A flight recording bounds the evidence, so nothing is displaced here.
     is_unbounded: bool,
     pub(super) members: BTreeMap<NodeId, VecDeque<Entry>>,
     /// Pings without an ack: sequence number, member, time.
@@ -151,9 +175,8 @@ impl Evidence {
         }
     }
 
-    /// Starts over at a checkpoint of a recording, before which inputs may be missing and names may have been forgotten.
+    /// Starts to observe a node that has run unobserved, or has forgotten names.
     pub(super) fn resume(&mut self, node: &Node, pool: &Pool) {
-        self.members.clear();
         self.retain(&|id| pool.known_name(id).is_some());
         self.deadline = node.deadline().map(|(at, _)| at);
         self.accused.clear();
@@ -171,9 +194,16 @@ impl Evidence {
             self.last_stall = Some(node.now());
             self.add(node, node.id(), Source::Own, What::Stalled(late));
         }
+        // A recording has rosters for newcomers. A failed member that returns is none, even if SWIM has forgotten it.
+        let mut newcomers = BTreeSet::new();
+        for effect in out.effects().filter(|_| self.is_unbounded) {
+            if let Stored::Trace(Trace::Status { subject, from: None, .. }) = *effect {
+                newcomers.insert(subject);
+            }
+        }
         for effect in out.effects() {
             if let Stored::Trace(trace) = effect
-                && let Some((member, what)) = self.of_trace(trace, node)
+                && let Some((member, what)) = self.of_trace(trace, node, &newcomers)
             {
                 self.add(node, member, source, what);
             }
@@ -212,12 +242,24 @@ impl Evidence {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "most traces say nothing about a verdict")]
-    fn of_trace(&mut self, trace: &Trace, node: &Node) -> Option<(NodeId, What)> {
+    fn of_trace(
+        &mut self,
+        trace: &Trace,
+        node: &Node,
+        newcomers: &BTreeSet<NodeId>,
+    ) -> Option<(NodeId, What)> {
         Some(match *trace {
             Trace::Edge { cause: Cause::Reap, .. } => return None,
             Trace::Edge { subject, from: None, .. }
-                if !self.is_unbounded && !self.members.contains_key(&subject) =>
+                if newcomers.contains(&subject)
+                    || !self.is_unbounded && !self.members.contains_key(&subject) =>
             {
+                return None;
+            }
+            // A member that often changes its tags must not displace incidents from the recording.
+            Trace::Edge {
+                from: Some(MemberState::Alive), to: Some(MemberState::Alive), ..
+            } if self.is_unbounded => {
                 return None;
             }
             Trace::Edge { subject, to, incarnation, cause, .. } => {

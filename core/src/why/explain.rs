@@ -1,44 +1,44 @@
-//! Puts evidence into words.
+//! Explains one incident of a member, and lists the others.
 
 use core::net::SocketAddr;
 use core::ops::Range;
 
 use super::case::{Case, MEMORY};
-use super::evidence::{Entry, Evidence, Source, What};
+use super::episode::{self, Episode, MARGIN, WallTime};
+use super::evidence::{ENTRIES_MAX, Entry, Evidence, What};
 use super::link::Outage;
 use super::observer::Observer;
-use super::{Diagnosis, Explanation, Line, View, phrase};
+use super::writer::{Observation, Writer};
+use super::{Diagnosis, Explanation, Incident, Line, View};
 use crate::collections::Order as _;
 use crate::node::Node;
-use crate::note::StreamPing;
 use crate::pool::{NodeId, Pool};
-use crate::time::{Instant, MILLISECOND, SECOND};
-use crate::trace::{Cause, MemberState, ProbeOutcome};
+use crate::time::Instant;
 
-/// Trouble that is closer than this to a verdict belongs to it.
-const EPISODE_MARGIN: u64 = 10 * SECOND;
+/// The most incidents that an explanation lists.
+const INCIDENTS_MAX: usize = 100;
 
-/// The summary in place of a cause whose evidence may be incomplete.
-const WITHHELD: &str = "No cause is given: its evidence reaches into a period that is only listed.";
+pub(crate) const NOT_AT_THAT_TIME: &str =
+    "No incident is known at that time, so the nearest is explained.";
 
-/// One piece of evidence.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct Observation {
-    /// The time of the observation.
-    pub at: Instant,
-    /// The member's id.
-    pub subject: NodeId,
-    /// The observer's view of the subject afterwards.
-    pub view: View,
-    /// A sentence without its first word, the name of the observer.
-    pub text: String,
+/// The evidence about one member.
+struct Dossier<'a> {
+    evidence: &'a Evidence,
+    observer: &'a Observer,
+    subject: NodeId,
+    entries: Vec<Entry>,
+    /// The observer's entries about itself.
+    own: Vec<Entry>,
+    /// The entries that are explained unless a time is given.
+    latest: Range<usize>,
 }
 
-struct Writer<'a> {
-    observer: &'a Observer,
-    pool: &'a Pool,
-    clock: &'a dyn Fn(Instant) -> String,
+/// The cause of an episode, and the evidence for it that is not among the member's entries.
+struct Finding<'a> {
+    cause: Diagnosis,
+    stall: Option<Entry>,
+    undecryptable: Option<&'a (SocketAddr, u64, Instant)>,
+    outage: Option<&'a Outage>,
 }
 
 impl Evidence {
@@ -52,8 +52,25 @@ impl Evidence {
         name: &str,
         clock: &dyn Fn(Instant) -> String,
     ) -> Option<Explanation> {
+        self.explain_at(node, pool, name, None, 0, clock)
+    }
+
+    /// Like [`Evidence::explain`]. With `at`, it explains the incident that is nearest to that Unix time in nanoseconds.
+    /// `origin` is the Unix time at which the node's clock showed zero.
+    #[must_use]
+    pub fn explain_at(
+        &self,
+        node: &Node,
+        pool: &Pool,
+        name: &str,
+        at: Option<u64>,
+        origin: u64,
+        clock: &dyn Fn(Instant) -> String,
+    ) -> Option<Explanation> {
         let subject = pool.find(name)?;
-        Some(self.explain_for(&Observer::of(node, pool, self, subject), pool, subject, clock))
+        let wall = |at: Instant| origin.saturating_add(at.as_nanos());
+        let at = at.map(|at| WallTime { at, wall: &wall });
+        Some(self.explain_for(&Observer::of(node, pool, self, subject), pool, subject, at, clock))
     }
 
     pub(super) fn explain_for(
@@ -61,69 +78,59 @@ impl Evidence {
         observer: &Observer,
         pool: &Pool,
         subject: NodeId,
+        at: Option<WallTime<'_>>,
         clock: &dyn Fn(Instant) -> String,
     ) -> Explanation {
-        let (me, (addr, view)) = (observer.id, observer.member(subject));
-        let (own_name, name) = (pool.name(me), pool.name(subject));
-        let of = |id| self.members.get(&id).into_iter().flatten().copied();
-        let entries: Vec<Entry> = of(subject).collect();
-        let range = if subject == me { 0..entries.len() } else { latest_episode(&entries) };
-        let episode = &entries[range.clone()];
-        let start = episode.first().map_or(observer.now, |entry| entry.at);
-        let end = episode.iter().map(|entry| entry.last).max().unwrap_or(start);
-        let is_during = |at: Instant| {
-            at.plus_nanos(EPISODE_MARGIN) >= start && at <= end.plus_nanos(EPISODE_MARGIN)
+        let (dossier, is_own) = (Dossier::new(self, observer, subject), subject == observer.id);
+        let entries = &dossier.entries;
+        let episodes =
+            if is_own { episode::of_observer(entries) } else { episode::of_member(entries) };
+        let asked = at.and_then(|at| episodes.iter().min_by_key(|it| it.distance(at)));
+        let range = asked.map_or(&dossier.latest, |it| &it.entries);
+        let finding = dossier.weigh(range);
+        let (own_name, name) = (pool.name(observer.id), pool.name(subject));
+        let line = |at, text| Line { time: clock(at), text };
+        let evidence = dossier.sentences(range, &finding, &Writer { observer, pool, clock });
+        let changes = changes(entries);
+        let is_explained = |it: &usize| range.contains(it) && entries[*it].view.is_against();
+        let changes = &changes[window(&changes, ENTRIES_MAX, is_explained)];
+        let listed = &episodes[window(&episodes, INCIDENTS_MAX, |it| it.entries == *range)];
+        let incident = |it: &Episode| Incident {
+            time: clock(it.from),
+            until: it.until.map(clock),
+            verdict: it.verdict,
+            cause: dossier.weigh(&it.entries).cause,
+            is_explained: it.entries == *range,
         };
-        let mut stalls =
-            of(me).filter(|it| matches!(it.what, What::Stalled(_)) && is_during(it.at));
-        let stall = stalls.next_back().filter(|_| !episode.is_empty());
-        let undecryptable = self
-            .undecryptable
-            .iter()
-            .find(|it| Some(it.0) == addr && it.2.plus_nanos(EPISODE_MARGIN) >= start);
-        let writer = Writer { observer, pool, clock };
-        let mut lines =
-            writer.lines(subject, episode, stall.filter(|_| subject != me), undecryptable);
-        let outage =
-            if subject == me { self.link.last_outage() } else { self.link.outage_at(start) };
-        lines.extend(outage.filter(|it| it.is_shared()).map(|it| (it.from, writer.outage(it))));
-        lines.order_by_key(|(at, _)| *at);
-        let case = Case {
-            earlier: &entries[..range.start],
-            episode,
-            own: &of(me).collect::<Vec<_>>(),
-            link: &self.link,
-            is_stalled: stall.is_some(),
-            is_undecryptable: undecryptable.is_some(),
-            is_silent: observer.silent.contains(&subject),
-            now: observer.now,
-            probe_interval: observer.probe_interval,
-        };
-        let cause = if subject == me {
-            case.diagnose_self(observer.is_link_lossy)
-        } else {
-            case.diagnose()
-        };
-        let is_withheld = cause != Diagnosis::None
-            && lacks_evidence(observer, start, if subject == me { observer.now } else { end });
-        let (changes, line) = (changes(&entries), |at, text| Line { time: clock(at), text });
+        let mut notes = Vec::new();
+        if listed.len() < episodes.len() {
+            let (listed, all) = (listed.len(), episodes.len());
+            notes.push(format!("{listed} of {all} incidents are listed: give a time for others."));
+        }
+        if asked.zip(at).is_some_and(|(it, at)| it.distance(at) > MEMORY) {
+            notes.push(NOT_AT_THAT_TIME.to_owned());
+        }
         Explanation {
             observer: own_name.to_owned(),
             subject: name.to_owned(),
-            view,
-            cause: if is_withheld { Diagnosis::Unknown } else { cause },
-            summary: if is_withheld { WITHHELD.to_owned() } else { cause.summary(own_name, name) },
-            explained: changes
-                .iter()
-                .rposition(|it| range.contains(it) && entries[*it].view.is_against()),
+            view: observer.member(subject).1,
+            cause: finding.cause,
+            summary: if episodes.is_empty() && !is_own && !evidence.is_empty() {
+                finding.cause.summary_of_trouble(own_name, name)
+            } else {
+                finding.cause.summary(own_name, name)
+            },
+            explained: changes.iter().rposition(is_explained),
             changes: changes
                 .iter()
                 .map(|it| line(entries[*it].at, entries[*it].view.as_str().to_owned()))
                 .collect(),
-            evidence: lines
+            evidence: evidence
                 .into_iter()
                 .map(|(at, text)| line(at, format!("{own_name} {text}")))
                 .collect(),
+            incidents: listed.iter().map(incident).collect(),
+            notes,
         }
     }
 
@@ -143,11 +150,67 @@ impl Evidence {
     }
 }
 
-/// Whether the diagnosis of an episode would have weighed evidence from a period that was not replayed.
-fn lacks_evidence(observer: &Observer, start: Instant, end: Instant) -> bool {
-    observer.unreplayed.iter().any(|(from, until)| {
-        *from <= end.plus_nanos(EPISODE_MARGIN) && until.plus_nanos(MEMORY) >= start
-    })
+impl<'a> Dossier<'a> {
+    fn new(evidence: &'a Evidence, observer: &'a Observer, subject: NodeId) -> Self {
+        let of = |id| Vec::from_iter(evidence.members.get(&id).into_iter().flatten().copied());
+        let (entries, own) = (of(subject), of(observer.id));
+        let latest = if subject == observer.id {
+            entries.len().saturating_sub(ENTRIES_MAX)..entries.len()
+        } else {
+            episode::latest(&entries)
+        };
+        Self { evidence, observer, subject, entries, own, latest }
+    }
+
+    /// Finds the cause of the episode with these entries. What happened after it counts only if it is the latest.
+    fn weigh(&self, range: &Range<usize>) -> Finding<'a> {
+        let Self { evidence, observer, subject, .. } = *self;
+        let (episode, is_own) = (&self.entries[range.clone()], subject == observer.id);
+        let start = episode.first().map_or(observer.now, |entry| entry.at);
+        let end = episode.iter().map(|entry| entry.last).max().unwrap_or(start).plus_nanos(MARGIN);
+        let is_latest = *range == self.latest;
+        let horizon = if is_latest { Instant::MAX } else { end };
+        let is_between = |at: Instant, end| at.plus_nanos(MARGIN) >= start && at <= end;
+        let is_stall = |it: &&Entry| matches!(it.what, What::Stalled(_)) && is_between(it.at, end);
+        let stall = self.own.iter().rfind(is_stall).filter(|_| !episode.is_empty()).copied();
+        let addr = observer.member(subject).0;
+        let mut senders = evidence.undecryptable.iter();
+        let undecryptable = senders.rfind(|it| Some(it.0) == addr && is_between(it.2, horizon));
+        let link = &evidence.link;
+        let outage = if is_own { link.last_outage(horizon) } else { link.outage_at(start) };
+        let case = Case {
+            earlier: &self.entries[..range.start],
+            episode,
+            own: if is_own { &self.own[..range.end] } else { &self.own },
+            link,
+            is_stalled: stall.is_some(),
+            is_undecryptable: undecryptable.is_some(),
+            is_silent: is_latest && observer.silent.contains(&subject),
+            now: observer.now,
+            probe_interval: observer.probe_interval,
+        };
+        let cause = if is_own {
+            case.diagnose_self(outage, is_latest && observer.is_link_lossy)
+        } else {
+            case.diagnose()
+        };
+        Finding { cause, stall: stall.filter(|_| !is_own), undecryptable, outage }
+    }
+
+    /// The evidence of an episode with its times, oldest first.
+    fn sentences(
+        &self,
+        range: &Range<usize>,
+        finding: &Finding<'_>,
+        writer: &Writer<'_>,
+    ) -> Vec<(Instant, String)> {
+        let episode = &self.entries[range.clone()];
+        let mut lines = writer.lines(self.subject, episode, finding.stall, finding.undecryptable);
+        let outage = finding.outage.filter(|it| it.is_shared());
+        lines.extend(outage.map(|it| (it.from, writer.outage(it))));
+        lines.order_by_key(|(at, _)| *at);
+        lines
+    }
 }
 
 /// The indexes of the entries that change the view.
@@ -156,202 +219,9 @@ fn changes(entries: &[Entry]) -> Vec<usize> {
     (0..entries.len()).filter(|it| entries[*it].view != before(*it)).collect()
 }
 
-/// The entries of the latest verdict, from the trouble before it to the return of the member. A failure takes precedence over
-/// the refuted suspicions that follow a return. Probes that succeed only over TCP are a later episode of their own.
-fn latest_episode(entries: &[Entry]) -> Range<usize> {
-    let is_against = |entry: &Entry| entry.view.is_against();
-    let Some(mut last) = entries.iter().rposition(is_against) else { return 0..entries.len() };
-    let is_recent_failure = |it: &Entry| {
-        it.view == View::Failed && it.last.plus_nanos(6 * EPISODE_MARGIN) >= entries[last].at
-    };
-    if entries[last].view == View::Suspect && last + 1 < entries.len() {
-        last = entries[..last].iter().rposition(is_recent_failure).unwrap_or(last);
-    }
-    let returned = entries.get(last + 1).map_or(Instant::MAX, |entry| entry.at);
-    let is_later = |it: &Entry| {
-        it.what == What::Probe(ProbeOutcome::Stream)
-            && it.last > returned.plus_nanos(EPISODE_MARGIN)
-    };
-    if let Some(later) = entries[last..]
-        .iter()
-        .position(is_later)
-        .filter(|it| !entries[last + it..].iter().any(is_against))
-    {
-        return last + later..entries.len();
-    }
-    let first = entries[..last].iter().rposition(|it| !is_against(it)).map_or(0, |it| it + 1);
-    let is_prelude = |it: &&Entry| {
-        matches!(it.what, What::Probe(_) | What::StreamPinged(_))
-            && it.at.plus_nanos(EPISODE_MARGIN) >= entries[first].at
-    };
-    // The late ack of a paused member may follow its refutation.
-    let is_postlude = |it: &&Entry| matches!(it.what, What::Acked { .. } | What::StreamPinged(_));
-    let after = entries.iter().skip(last + 2).take_while(is_postlude).count();
-    first - entries[..first].iter().rev().take_while(is_prelude).count()
-        ..entries.len().min(last + 2 + after)
-}
-
-impl Writer<'_> {
-    /// The sentences of an episode, with their times.
-    fn lines(
-        &self,
-        subject: NodeId,
-        episode: &[Entry],
-        stall: Option<Entry>,
-        undecryptable: Option<&(SocketAddr, u64, Instant)>,
-    ) -> Vec<(Instant, String)> {
-        let name = self.pool.name(subject);
-        let observed = self.observations(subject, episode).into_iter().map(|it| (it.at, it.text));
-        let undecryptable = undecryptable.map(|(_, count, at)| {
-            (*at, format!("cannot decrypt the datagrams of {name}: {count} so far"))
-        });
-        observed
-            .chain(stall.map(|it| (it.at, self.words(subject, &it, None))))
-            .chain(undecryptable)
-            .collect()
-    }
-
-    fn outage(&self, outage: &Outage) -> String {
-        let end = match outage.until {
-            Instant::MAX => "since then".to_owned(),
-            until => format!("until {}", (self.clock)(until)),
-        };
-        format!("gets no reply from any member or relay {end}")
-    }
-
-    fn observations(&self, subject: NodeId, entries: &[Entry]) -> Vec<Observation> {
-        let (mut all, mut confirmations) = (Vec::<Observation>::new(), None);
-        for entry in entries {
-            let text = self.words(subject, entry, confirmations);
-            match (entry.what, all.last_mut()) {
-                // The first timer completes the sentence of its suspicion.
-                (What::Timer { count: (0, most), deadline }, Some(edge))
-                    if confirmations.is_none() =>
-                {
-                    edge.text.push_str(&phrase::timer(most, &(self.clock)(deadline)));
-                }
-                _ => all.push(Observation { at: entry.at, subject, view: entry.view, text }),
-            }
-            if let What::Timer { count, .. } = entry.what {
-                confirmations = Some(count.0);
-            } else if let What::Edge { .. } = entry.what {
-                confirmations = None;
-            }
-        }
-        all
-    }
-
-    fn name_at(&self, addr: SocketAddr) -> String {
-        self.observer.name_at(addr, self.pool)
-    }
-
-    fn told(&self, source: Source, what: &str) -> String {
-        match source {
-            Source::Datagram(from) => format!("hears from {} that {what}", self.name_at(from)),
-            Source::Stream(peer) => {
-                format!("learns from {} by push/pull that {what}", self.name_at(peer))
-            }
-            Source::Own => format!("notes that {what}"),
-        }
-    }
-
-    /// `confirmations`: those of the running suspicion before this entry.
-    fn words(&self, subject: NodeId, entry: &Entry, confirmations: Option<u32>) -> String {
-        let (name, source) = (self.pool.name(subject), entry.source);
-        let named = |id: Option<NodeId>| id.map(|id| self.pool.name(id));
-        let text = match entry.what {
-            What::Held => phrase::held(name, entry.view.as_str()),
-            What::Unreplayed => format!("has an unknown view of {name}: the replay ends here"),
-            What::Edge { cause: Cause::Probe { .. }, incarnation, .. } => {
-                format!("suspects {name}, incarnation {incarnation}")
-            }
-            What::Edge { cause: Cause::SuspicionTimer, .. } => {
-                format!("declares {name} dead: its suspicion expired")
-            }
-            What::Edge { to, incarnation, cause } => {
-                let accuser = if let Cause::Gossip { from } = cause { named(from) } else { None };
-                let accuser = accuser.filter(|_| to != Some(MemberState::Left));
-                self.told(source, &format!("{name} {}", phrase::claim(to, incarnation, accuser)))
-            }
-            What::Timer { count, deadline } => {
-                let deadline = (deadline > entry.at).then(|| (self.clock)(deadline));
-                let confirmation = phrase::confirmation(count, deadline.as_deref());
-                match source {
-                    _ if count.0 <= confirmations.unwrap_or(0) => {
-                        phrase::rescheduled(name, deadline.as_deref())
-                    }
-                    Source::Own => format!("suspects {name} by its own probe too, {confirmation}"),
-                    Source::Datagram(_) | Source::Stream(_) => self
-                        .told(source, &format!("another node suspects {name} too, {confirmation}")),
-                }
-            }
-            What::Status(None) => format!("reaps {name}"),
-            What::Status(Some(status)) => {
-                self.told(source, &format!("{name} {}", phrase::status(status)))
-            }
-            What::Refuted { accusation, accuser, incarnation } => {
-                let accuser = accuser.filter(|it| *it != self.observer.id);
-                self.told(source, &phrase::refutation(accusation, named(accuser), incarnation))
-            }
-            What::Probe(outcome) => format!("probes {name}{}", probe_words(outcome)),
-            What::Unsent => format!("cannot send its ping to {name}, and no relay answers"),
-            What::Heard => format!("receives a datagram from {name}"),
-            What::Verifying => format!("pings {name} to verify the suspicion"),
-            What::Deferred { accuser } => {
-                let accuser = named(accuser).unwrap_or("another node");
-                self.told(
-                    source,
-                    &format!("{accuser} has declared {name} dead, and waits for its own ping"),
-                )
-            }
-            What::Acked { after, .. } => {
-                format!("receives the ack of {name} after {}", span(after))
-            }
-            What::StreamPinged(outcome) => {
-                format!("pings {name} over TCP: {}", stream_words(outcome))
-            }
-            What::Stalled(late) => format!("handles its timers {} late", span(late)),
-        };
-        self.with_repeats(text, entry)
-    }
-
-    fn with_repeats(&self, text: String, entry: &Entry) -> String {
-        match entry.repeats {
-            0 => text,
-            repeats => format!(
-                "{text} ({} times, until {})",
-                u64::from(repeats) + 1,
-                (self.clock)(entry.last)
-            ),
-        }
-    }
-}
-
-fn span(nanos: u64) -> String {
-    format!("{}.{:03} s", nanos / SECOND, nanos % SECOND / MILLISECOND)
-}
-
-fn probe_words(outcome: ProbeOutcome) -> String {
-    match outcome {
-        ProbeOutcome::Failed { nacks_expected, nacks_received } => {
-            format!(" and fails: {}", phrase::probe_failure(nacks_expected, nacks_received))
-        }
-        ProbeOutcome::Stream => {
-            ": no ack over UDP, directly or through relays, but one over TCP".to_owned()
-        }
-        ProbeOutcome::Late | ProbeOutcome::Direct { .. } => {
-            ": the ack comes late, or through a relay".to_owned()
-        }
-    }
-}
-
-const fn stream_words(outcome: StreamPing) -> &'static str {
-    match outcome {
-        StreamPing::Acked => "it answers",
-        StreamPing::Unreachable => "no connection",
-        StreamPing::Refused => "connection refused",
-        StreamPing::Silent => "its host accepts the connection, and no ack follows",
-        StreamPing::Closed => "the connection is closed without an ack",
-        StreamPing::WrongKey => "one side cannot decrypt the other",
-    }
+/// The place of at most `len` items: the last ones, or else those around the last item that `is_wanted`.
+fn window<T>(items: &[T], len: usize, is_wanted: impl Fn(&T) -> bool) -> Range<usize> {
+    let wanted = items.iter().rposition(is_wanted).unwrap_or(items.len());
+    let start = wanted.saturating_sub(len / 2).min(items.len().saturating_sub(len));
+    start..items.len().min(start + len)
 }

@@ -99,8 +99,16 @@ impl Link {
         self.outages.iter().find(|outage| (outage.from..outage.until).contains(&at))
     }
 
-    pub(super) fn last_outage(&self) -> Option<&Outage> {
-        self.outages.iter().rfind(|outage| outage.is_shared())
+    /// The last outage that began by `until`, and that the failure of one member cannot explain.
+    pub(super) fn last_outage(&self, until: Instant) -> Option<&Outage> {
+        self.outages.iter().rfind(|outage| outage.is_shared() && outage.from <= until)
+    }
+
+    /// Returns all outages, and keeps only the one that lasts.
+    pub(super) fn take_outages(&mut self) -> VecDeque<Outage> {
+        let all = self.outages.clone();
+        self.outages.retain(|outage| outage.until == Instant::MAX);
+        all
     }
 
     /// Whether the last probes of members other than `subject` show loss: few succeed directly, but some do at a second try.

@@ -9,19 +9,23 @@ mod account;
 mod case;
 mod conclusions;
 mod diagnosis;
+mod episode;
 mod evidence;
 mod explain;
 mod link;
 mod observer;
 pub mod phrase;
+mod timeline;
+mod writer;
 
 use serde::{Deserialize, Serialize};
 
 pub use account::Account;
-pub(crate) use conclusions::{Conclusions, Witness};
+pub(crate) use conclusions::{Conclusions, Dated, Witness};
 pub use diagnosis::Diagnosis;
 pub use evidence::{Evidence, Source};
-pub use explain::Observation;
+pub(crate) use explain::NOT_AT_THAT_TIME;
+pub use writer::Observation;
 
 use crate::text::shown;
 use crate::trace::{MemberState, MemberStatus};
@@ -79,6 +83,22 @@ pub struct Line {
     pub text: String,
 }
 
+/// A period in which a member was suspected, failed or gone. An incident of the observer itself is a series of accusations.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Incident {
+    /// The formatted time of its start.
+    pub time: String,
+    /// The formatted time of its end; `None` while it lasts.
+    pub until: Option<String>,
+    /// The gravest view.
+    pub verdict: View,
+    /// The most likely cause.
+    pub cause: Diagnosis,
+    /// Whether the rest of the explanation is about this incident.
+    pub is_explained: bool,
+}
+
 /// A node's view of one member, and the evidence for it. Its JSON form is the output of `why -format=json`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -89,7 +109,7 @@ pub struct Explanation {
     pub subject: String,
     /// The current view.
     pub view: View,
-    /// The most likely cause of the latest verdict or trouble.
+    /// The most likely cause of the verdict or trouble that is explained.
     pub cause: Diagnosis,
     /// That cause as a sentence.
     pub summary: String,
@@ -99,6 +119,12 @@ pub struct Explanation {
     pub explained: Option<usize>,
     /// The evidence, oldest first.
     pub evidence: Vec<Line>,
+    /// The member's incidents, oldest first. Agents before 0.3.0 list none.
+    #[serde(default)]
+    pub incidents: Vec<Incident>,
+    /// Sentences about what the answer lacks.
+    #[serde(default)]
+    pub notes: Vec<String>,
 }
 
 impl Explanation {
@@ -109,7 +135,29 @@ impl Explanation {
             layout((&self.observer, &self.subject), &self.changes, self.explained, &self.evidence);
         let gap = if self.evidence.is_empty() { "" } else { "\n" };
         let (subject, summary) = (shown(&self.subject, ""), shown(&self.summary, ""));
-        format!("{text}{gap}{subject} is {} now. {summary}\n", self.view.as_str())
+        let notes = String::from_iter(self.notes.iter().map(|it| format!("{}\n", shown(it, ""))));
+        let (incidents, view) = (self.incidents_text(), self.view.as_str());
+        format!("{incidents}{text}{gap}{notes}{subject} is {view} now. {summary}\n")
+    }
+
+    /// Whether an agent before 0.3.0 has answered. It ignores the time in a question, and explains the latest incident.
+    #[must_use]
+    pub fn is_of_older_agent(&self) -> bool {
+        self.incidents.is_empty() && self.explained.is_some() && self.subject != self.observer
+    }
+
+    fn incidents_text(&self) -> String {
+        let row = |it: &Incident| {
+            let (time, until) =
+                (shown(&it.time, ""), shown(it.until.as_deref().unwrap_or("now"), ""));
+            let (verdict, cause, width) = (it.verdict.as_str(), it.cause.as_str(), time.len());
+            format!("  {time} to {until:width$}  {verdict:7}  {cause}\n")
+        };
+        if self.incidents.is_empty() {
+            return String::new();
+        }
+        let rows = String::from_iter(self.incidents.iter().map(row));
+        format!("Incidents of {}:\n{rows}\n", shown(&self.subject, ""))
     }
 }
 

@@ -18,8 +18,6 @@ pub(super) struct Observer {
     pub(super) is_link_lossy: bool,
     /// The members whose hosts have accepted a connection on which the ack is overdue.
     pub(super) silent: Vec<NodeId>,
-    /// The first and last time of each period of a recording that has no evidence, because it could not be replayed.
-    pub(super) unreplayed: Vec<(Instant, Instant)>,
     /// A reaped member has no address.
     pub(super) members: BTreeMap<NodeId, (Option<SocketAddr>, View)>,
     by_address: BTreeSet<(SocketAddr, NodeId)>,
@@ -33,7 +31,6 @@ impl Observer {
             probe_interval: 0,
             is_link_lossy: false,
             silent: Vec::new(),
-            unreplayed: Vec::new(),
             members: BTreeMap::new(),
             by_address: BTreeSet::new(),
         }
@@ -63,7 +60,8 @@ impl Observer {
     }
 
     pub(super) fn forget_members(&mut self) {
-        self.members.clear();
+        // A member stays known by its name, so that its incidents can still be explained.
+        self.members.values_mut().for_each(|member| *member = (None, View::Unknown));
         self.by_address.clear();
     }
 

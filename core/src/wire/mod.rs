@@ -24,7 +24,6 @@ pub mod frames;
 pub mod lzw;
 pub mod msgpack;
 pub mod packet;
-pub(crate) mod redact;
 pub mod seal;
 pub mod serf;
 pub(crate) mod standing;

@@ -13,7 +13,7 @@ use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::recording::{Recorder, RecorderOptions, Recording};
 use uwasa_core::time::{Instant, SECOND};
-use uwasa_core::why::Evidence;
+use uwasa_core::why::{Account, Evidence, Source};
 use uwasa_core::wire::swim::{encode_alive, encode_dead};
 
 const JOINS_PER_DAY: u16 = 144;
@@ -89,19 +89,21 @@ fn a_week_of_churn_under_recurring_or_new_names_leaves_a_node_flat() {
 }
 
 #[test]
-fn a_reused_id_inherits_nothing_and_the_recording_replays() {
+fn a_reused_id_inherits_nothing_in_the_node_or_its_recording() {
     let (mut pool, mut out) = (Pool::new(1), Outbox::new());
     let cx = &mut Cx { now: Instant::ZERO, pool: &mut pool, out: &mut out };
     let config = Arc::new(Options { trace: true, ..Options::lan() }.validate().unwrap());
     let (vsn, from) = (config.vsn(), SocketAddr::from(([192, 0, 2, 2], 1)));
     let me = Identity::new("me", ([192, 0, 2, 1], 7946).into()).unwrap();
     let (mut node, mut recorder) =
-        (Node::new(config, me, [1; 32], cx), Recorder::new(&RecorderOptions::default(), [2; 32]));
+        (Node::new(config, me, [1; 32], cx), Recorder::new(&RecorderOptions::default(), 2));
+    recorder.begin(&node, cx.pool, 0);
     for port in 1..=12 {
         let mut feed = |input: Input<'_>, cx: &mut Cx<'_>| {
             while cx.out.pop().is_some() {}
             cx.now = cx.now.plus_nanos(SECOND);
-            recorder.handle(&mut node, input, None, cx);
+            node.handle(input, cx);
+            recorder.observe(&node, cx.pool, Source::Own, cx.out);
         };
         let (name, mut bytes) = (&*format!("job-{port}"), Vec::new());
         let (addr, vsn) = (Some(&[192, 0, 2, 2][..]), Some(&vsn.0[..]));
@@ -120,21 +122,15 @@ fn a_reused_id_inherits_nothing_and_the_recording_replays() {
         forget_old_names(&node, cx.pool, &mut Evidence::new(), Some(&mut recorder));
     }
     let mut file = Vec::new();
-    for write in recorder.take_writes(Instant::MAX).unwrap() {
-        let start = usize::try_from(write.offset).unwrap();
-        file.resize(file.len().max(start + write.bytes.len()), 0);
-        file[start..][..write.bytes.len()].copy_from_slice(&write.bytes);
+    for write in recorder.take_writes(&node, &pool, Instant::MAX) {
+        write.apply(&mut file);
     }
-    let replayed = Recording::read(&file).unwrap().replay().unwrap();
-    assert_eq!((replayed.divergences, replayed.gaps, replayed.checkpoints), (Vec::new(), 0, 13));
+    let account = Recording::read(&file).unwrap().conclude(Account::of_all()).unwrap();
     // The recording keeps each member's evidence under its name, although the ids were reused.
     for (name, view) in [("job-1", "unknown"), ("job-12", "alive")] {
-        let why = replayed.account.explain(name, &|_| String::new()).unwrap();
+        let why = account.explain(name, None, &|_| String::new()).unwrap();
         assert_eq!((why.view.as_str(), why.changes.is_empty()), (view, name == "job-12"));
     }
-    let restored = replayed.restored.unwrap();
-    for (node, pool) in [(&node, &pool), (&restored.0, &restored.1)] {
-        let members: Vec<_> = node.members(pool).map(|it| (it.name, it.id.0 < 6)).collect();
-        assert_eq!((members, pool.find("job-1")), (vec![("me", true), ("job-12", true)], None));
-    }
+    let members: Vec<_> = node.members(&pool).map(|it| (it.name, it.id.0 < 6)).collect();
+    assert_eq!((members, pool.find("job-1")), (vec![("me", true), ("job-12", true)], None));
 }

@@ -21,8 +21,6 @@ pub enum Scope {
     Cuts,
     /// With hosts of another cluster.
     Strangers,
-    /// With `buggify` or `buggify_driver`.
-    Buggified,
     /// With servers.
     Cluster,
     /// With clients that use the whole API.
@@ -165,11 +163,6 @@ pub const INVARIANTS: &[Definition] = &[
         name: "drained",
         statement: "Without disturbances, the broadcast queues drain.",
         scope: Scope::Gossip,
-    },
-    Definition {
-        name: "checkpoints",
-        statement: "A copy of a node from its checkpoint acts alike, also after it has forgotten old names.",
-        scope: Scope::Buggified,
     },
     Definition {
         name: "protocol",

@@ -30,7 +30,6 @@ mod objective;
 mod parse;
 mod peers;
 mod problem;
-pub mod recordings;
 mod retired;
 mod sampling;
 mod scenario;

@@ -263,7 +263,12 @@ fn unchecked(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Vec<String> 
     let wanted = "a list of invariants such as [\"convergence\"]";
     let choices: Vec<(&str, &str)> = INVARIANTS.iter().map(|it| (it.name, it.name)).collect();
     let fields = field.list(wanted, problems).unwrap_or_default();
-    fields.iter().filter_map(|one| one.word(&choices, problems)).map(String::from).collect()
+    // Releases up to 0.2.0 had this invariant. It stays in the list, which the hash of a stored sweep covers.
+    let name = |one: &Field<'_>| match one.item.text() {
+        Some("checkpoints") => Some("checkpoints"),
+        _ => one.word(&choices, problems),
+    };
+    fields.iter().filter_map(name).map(String::from).collect()
 }
 
 /// Buckets of the bytes-per-node series, neither longer than the run nor absurdly many.

@@ -2,16 +2,8 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::Arc;
 
 use serde_json::Value;
-use uwasa_core::command::Command;
-use uwasa_core::config::{Identity, Options};
-use uwasa_core::io::{Cx, Input, OpId, Outbox};
-use uwasa_core::node::Node;
-use uwasa_core::pool::Pool;
-use uwasa_core::recording::RecorderOptions;
-use uwasa_core::time::{Instant, SECOND};
 
 use crate::files::{refused, stored};
 use crate::program::{folder, sim, text};
@@ -30,64 +22,54 @@ fn about<'a>(list: &'a Value, member: &'a str) -> impl Iterator<Item = &'a Value
     list.as_array().expect("a list").iter().filter(move |it| it["subject"] == member)
 }
 
-/// A member, and the verdict and the cause that the release which wrote the recording has given.
-type Verdict = (&'static str, &'static str, &'static str);
+/// A member, and the gravest claim about it that the recorded node has received.
+type Verdict = (&'static str, &'static str);
 
 /// In `0.1.7`, a new host joins after another has met it, gets late acks, and sends an event and a query into a cut.
 /// In `cut-off`, an agent restarts from its snapshot, loses nine of its eleven peers, and searches for the others.
 const FORMAT_1: [(&str, &[Verdict]); 6] = [
-    ("1", &[("web3", "failed", "process_paused")]),
+    ("1", &[("web3", "failed")]),
     ("0.1.5", &[]),
     ("0.1.6", &[]),
-    ("0.1.7", &[("web22", "suspect", "process_paused"), ("web28", "suspect", "hearsay")]),
+    ("0.1.7", &[("web22", "suspect"), ("web28", "suspect")]),
     ("free-names", &[]),
     (
         "cut-off",
         &[
-            ("web4", "failed", "unknown"),
-            ("web5", "suspect", "process_paused"),
-            ("web6", "failed", "process_paused"),
-            ("web8", "failed", "process_paused"),
-            ("web11", "suspect", "process_paused"),
+            ("web4", "failed"),
+            ("web5", "suspect"),
+            ("web6", "failed"),
+            ("web8", "failed"),
+            ("web11", "suspect"),
         ],
     ),
 ];
 
-/// Each change of the gossip rules may shorten the part that replays, so this accepts a verdict in either form.
 #[test]
-fn recordings_of_format_1_show_their_verdicts_replayed_or_listed() {
+fn recordings_of_format_1_are_listed() {
     let dir = folder("files-flight-1");
     for (name, verdicts) in FORMAT_1 {
         let name = format!("recording-{name}");
         let (said, summary) = replay(&dir, &name);
-        let is_whole = summary["listed_periods"].as_array().expect("a list").is_empty();
-        assert_eq!(
-            (said.contains("no divergence"), said.contains("only listed")),
-            (is_whole, !is_whole),
-            "{said}"
-        );
-        for (member, verdict, cause) in verdicts {
-            let explained = about(&summary["members"], member).next();
-            let given = explained.map_or("unknown", |it| it["cause"].as_str().expect("text"));
-            assert!(given == *cause || given == "unknown" && !is_whole, "{member}: {said}");
-            let mut changes = explained.iter().flat_map(|it| it["changes"].as_array()).flatten();
-            let is_replayed = changes.any(|it| it["text"] == *verdict);
+        assert!(said.contains("The sim of the agent's own release gives the causes"), "{said}");
+        for (member, verdict) in verdicts {
             let listed = about(&summary["listed"], member).find(|it| it["view"] == *verdict);
-            assert!(is_replayed || listed.is_some(), "{member} is not {verdict}: {said}");
+            let listed = listed.unwrap_or_else(|| panic!("{member} is not {verdict}: {said}"));
             let (report, node) = (format!("out/{name}"), summary["node"].as_str().expect("text"));
             let why = text(&sim(&dir, &["why", &report, node, member]).stdout);
-            let shown = listed.map_or(*verdict, |it| it["text"].as_str().expect("text"));
-            assert!(why.contains(shown) && why.contains("only listed") != is_whole, "{why}");
+            assert!(why.contains(listed["text"].as_str().expect("text")), "{why}");
         }
     }
+    let (_, summary) = replay(&dir, "recording-free-names");
+    let held = about(&summary["listed"], "job-4").next().expect("a checkpoint has it");
+    assert!(held["view"] == "alive" && held["text"].to_string().contains("is told by"), "{held}");
+    assert!(summary["listed"].to_string().contains("me sees job-4 as alive at a checkpoint"));
 }
 
 #[test]
-fn a_recording_of_format_2_is_explained_by_another_build_without_its_inputs() {
+fn a_recording_of_format_2_is_explained_from_its_conclusions() {
     let dir = folder("files-flight-2");
     let (said, summary) = replay(&dir, "recording-2");
-    assert!(said.contains("the agent's conclusions") && !said.contains("replayed"), "{said}");
-    assert_eq!((&summary["format"], &summary["inputs"]), (&1.into(), &0.into()));
     for (member, view, cause) in [
         ("web3", "alive", "process_paused"),
         ("web4", "failed", "process_down"),
@@ -102,47 +84,26 @@ fn a_recording_of_format_2_is_explained_by_another_build_without_its_inputs() {
     assert!(why.contains("failed") && why.contains("no ack follows"), "{why}");
 }
 
+/// `web3` is paused, the recorded agent is killed and starts again, `web3` is killed, and `web2` leaves.
+#[test]
+fn a_recording_of_format_3_has_the_incidents_of_several_processes() {
+    let dir = folder("files-flight-3");
+    let (said, summary) = replay(&dir, "recording-3");
+    let found = about(&summary["members"], "web3").next().expect("explained");
+    let incidents = found["incidents"].as_array().expect("a list");
+    let causes = Vec::from_iter(incidents.iter().map(|it| &it["cause"]));
+    assert_eq!(causes, ["process_paused", "process_down"], "{said}");
+    let at = incidents[0]["time"].as_str().expect("text").replace(' ', "");
+    let why = text(&sim(&dir, &["why", "out/recording-3", "web1", "web3", "--at", &at]).stdout);
+    assert!(why.contains("<- why?"), "{why}");
+}
+
 #[test]
 fn a_recording_of_release_0_2_0_is_explained() {
     let (said, summary) = replay(&folder("files-flight-0.2.0"), "recording-0.2.0");
     for (member, cause) in [("web2", "left"), ("web3", "process_down")] {
         let found = about(&summary["members"], member).next().expect(member);
         assert_eq!(found["cause"], cause, "{said}");
-    }
-}
-
-#[test]
-fn a_recording_of_the_same_build_is_run_again() {
-    let dir = folder("files-flight-own");
-    let mut options = RecorderOptions::default();
-    options.commit = option_env!("UWASA_COMMIT").unwrap_or("unknown");
-    for is_faithful in [true, false] {
-        let (mut pool, mut out) = (Pool::new(1), Outbox::new());
-        let cx = &mut Cx { now: Instant::ZERO, pool: &mut pool, out: &mut out };
-        let me = Identity::new("me", ([192, 0, 2, 1], 7946).into()).expect("valid");
-        let config = Arc::new(Options::lan().validate().expect("valid"));
-        let mut node = Node::new(config, me, [1; 32], cx);
-        let mut recorder = uwasa_sim_scenario::recordings::recorder(&options, [2; 32]);
-        recorder.begin(&node, cx.pool);
-        while cx.out.pop().is_some() {}
-        if !is_faithful {
-            // The recorder does not see this join, so the replay lacks its timeout.
-            let seeds = vec![([192, 0, 2, 2], 7946).into()];
-            let command = Command::Join { seeds, replay_events: false };
-            node.handle(Input::Command { op: OpId(1), command }, cx);
-            while cx.out.pop().is_some() {}
-        }
-        cx.now = Instant::ZERO.plus_nanos(60 * SECOND);
-        recorder.handle(&mut node, Input::Timeout, None, cx);
-        let writes = recorder.take_writes(Instant::MAX).expect("it fits");
-        let file: Vec<u8> = writes.into_iter().flat_map(|write| write.bytes).collect();
-        fs::write(dir.join("own.flight"), file).expect("a file");
-        let output = sim(&dir, &["replay", "own.flight"]);
-        let (code, part) = if is_faithful { (0, "no divergence") } else { (1, "input 1 at") };
-        assert!(
-            output.status.code() == Some(code) && text(&output.stdout).contains(part),
-            "{output:?}"
-        );
     }
 }
 

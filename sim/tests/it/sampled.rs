@@ -50,9 +50,7 @@ fn compare(text: &str, seed: u64) -> [SeedResult; 2] {
         let run = Simulation::observed(&spec, seed, &options(), Some(observer)).finish();
         let result = run.into_root();
         let totals = Totals { datagram_bytes: 0, stream_bytes: 0, ..result.totals };
-        // That invariant needs exact bytes.
-        let invariants =
-            Vec::from_iter(result.invariants.iter().filter(|it| it.name != "checkpoints"));
+        let invariants = &result.invariants;
         (format!("{changes:?} {totals:?} {invariants:?} {:?}", result.verdicts), result)
     });
     assert_eq!(exact.0, sampled.0, "seed {seed} of:\n{text}");

@@ -52,7 +52,7 @@ impl Driver {
         if !self.node.messages().has_own() {
             return Flow::On;
         }
-        self.call_node(&internal::deliver_own_messages, &|_, _, _| ())
+        self.call_node(&internal::deliver_own_messages)
     }
 
     /// Writes and reads a connection for application messages once.
@@ -70,8 +70,7 @@ impl Driver {
         };
         let mut flow = Flow::On;
         if is_drained && self.node.messages().awaits_drain(id) {
-            flow =
-                self.call_node(&|node, cx| internal::stream_drained(node, id, cx), &|_, _, _| ());
+            flow = self.call_node(&|node, cx| internal::stream_drained(node, id, cx));
         }
         match bytes.filter(|_| flow == Flow::On) {
             Some([]) => {

@@ -46,7 +46,6 @@ use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, QueryId};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool, Profile};
-use uwasa_core::recording::Recorder;
 use uwasa_core::time::Instant;
 use uwasa_core::timers::TimerKind;
 use uwasa_core::trace::Trace;
@@ -61,7 +60,7 @@ use disk::Disk;
 pub use disk::open as open_snapshot;
 pub use embedded::Listener;
 use flight::Flight;
-pub use flight::{FlightError, FlightFile, FlightGuard, FlightSettings};
+pub use flight::{FlightError, FlightFile, FlightSettings};
 use keys::KeyringFile;
 pub use keys::write as write_keyring;
 use narrate::{Narrator, milliseconds};
@@ -69,6 +68,7 @@ pub use paths::PathFault;
 use requests::{Call, Pending};
 pub use requests::{Handle, JoinAnswer, Request, Subscriber};
 use streams::{StreamEvent, Streams};
+pub use why::Question;
 
 /// Requests that wait; further senders wait with them.
 const REQUESTS: usize = 256;
@@ -296,6 +296,7 @@ impl Driver {
     ) -> Flow {
         let (mut next, begun) = (request, Clock::now());
         self.tell_lost_time();
+        self.follow_wall_clock();
         self.tell_backlog();
         for _ in 0..BATCH {
             let Some(request) = next.take().or_else(|| requests.try_recv().ok()) else { break };
@@ -371,7 +372,9 @@ impl Driver {
         if let Some(disk) = &mut self.disk {
             disk.flush_if_due(now);
         }
-        self.flight.take_if(|flight| !flight.flush(now, None));
+        if let Some(flight) = &mut self.flight {
+            flight.flush(&self.node, &self.pool, now);
+        }
         let Some((_, kind)) = self.node.deadline().filter(|(at, _)| *at <= now) else {
             return Flow::On;
         };
@@ -409,28 +412,19 @@ impl Driver {
         };
         renew_nonces(&mut self.node);
         self.own.count_input();
-        let mut cx = Cx { now, pool: &mut self.pool, out: &mut self.out };
-        match &mut self.flight {
-            Some(flight) => flight.recorder.handle(&mut self.node, input, from, &mut cx),
-            None => self.node.handle(input, &mut cx),
-        }
-        self.evidence.observe_with(&self.node, &self.pool, source, &self.out);
+        self.node.handle(input, &mut Cx { now, pool: &mut self.pool, out: &mut self.out });
+        self.observe(source);
         self.tell_notes(from);
         self.drain()
     }
 
-    /// Calls the node with something that is no [`Input`], and carries out what follows. `record` tells the flight recorder.
-    fn call_node(
-        &mut self,
-        call: &dyn Fn(&mut Node, &mut Cx<'_>),
-        record: &dyn Fn(&mut Recorder, &Node, &Outbox),
-    ) -> Flow {
+    /// Calls the node with something that is no [`Input`], and carries out what follows.
+    fn call_node(&mut self, call: &dyn Fn(&mut Node, &mut Cx<'_>)) -> Flow {
         let now = self.now();
         renew_nonces(&mut self.node);
         self.own.count_input();
         call(&mut self.node, &mut Cx { now, pool: &mut self.pool, out: &mut self.out });
-        self.flight.iter_mut().for_each(|it| record(&mut it.recorder, &self.node, &self.out));
-        self.evidence.observe_with(&self.node, &self.pool, Source::Own, &self.out);
+        self.observe(Source::Own);
         self.tell_notes(None);
         self.drain()
     }
@@ -452,9 +446,6 @@ impl Driver {
                         Err(error) => {
                             if self.narrator.send_failed(to, &error) {
                                 self.node.ping_unsent();
-                                self.flight
-                                    .iter_mut()
-                                    .for_each(|it| it.recorder.ping_unsent(&self.node));
                             }
                         }
                     }

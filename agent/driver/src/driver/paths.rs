@@ -46,10 +46,7 @@ impl Driver {
         self.path_tests.0.retain(|_, test| !test.is_closed());
         let untested = || watch::Sender::new(PathFault { datagram: true, stream: true });
         let result = self.path_tests.0.entry(member).or_insert_with(untested).subscribe();
-        let flow =
-            self.call_node(&|node, cx| node.test_path(member, cx), &|recorder, node, out| {
-                recorder.path_tested(node, member, out);
-            });
+        let flow = self.call_node(&|node, cx| node.test_path(member, cx));
         (Some(result), flow)
     }
 }

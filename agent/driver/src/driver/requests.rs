@@ -24,6 +24,7 @@ use uwasa_core::why::Explanation;
 use super::flight::{Flight, FlightFile};
 use super::narrate::Narrator;
 use super::streams::{StreamEvent, Streams, words};
+use super::why::{Question, unix_nanos};
 use super::{Driver, Ended, Family, Flow, PathFault, describe};
 use crate::event::{AgentEvent, Member, QueryId, QueryRecord};
 use crate::filter::Filter;
@@ -76,8 +77,8 @@ pub(super) enum Call {
     Request(Request),
     TimeToAnswer { query: QueryId, reply: oneshot::Sender<Duration> },
     Keyring(oneshot::Sender<Keyring>),
-    Why { name: String, show: fn(Duration) -> String, reply: oneshot::Sender<Option<Explanation>> },
-    Record(FlightFile),
+    Why(Question, oneshot::Sender<Option<Explanation>>),
+    Record(Box<FlightFile>),
     Message { to: String, payload: bytes::Bytes },
     Flush { begins: bool, reply: oneshot::Sender<(usize, bool)> },
     RejoinSeeds { seeds: Vec<SocketAddr>, replay: bool, reply: oneshot::Sender<JoinAnswer> },
@@ -179,9 +180,8 @@ impl Handle {
         self.call(Call::Keyring).await
     }
 
-    /// `show` formats a Unix time.
-    pub async fn why(&self, name: String, show: fn(Duration) -> String) -> Option<Explanation> {
-        self.call(|reply| Call::Why { name, show, reply }).await.flatten()
+    pub async fn why(&self, question: Question) -> Option<Explanation> {
+        self.call(|reply| Call::Why(question, reply)).await.flatten()
     }
 
     pub async fn rejoin_seeds(&self, seeds: Vec<SocketAddr>, replay: bool) -> JoinAnswer {
@@ -202,7 +202,7 @@ impl Handle {
 
     pub fn record(&self, file: FlightFile) {
         // It is the first request, so the queue has room.
-        let _ = self.requests.try_send(Call::Record(file));
+        let _ = self.requests.try_send(Call::Record(Box::new(file)));
     }
 
     pub(super) async fn call<T>(&self, call: impl FnOnce(oneshot::Sender<T>) -> Call) -> Option<T> {
@@ -335,8 +335,8 @@ impl Driver {
         match call {
             Call::Request(request) => self.on_request(request),
             Call::Keyring(reply) => answer(reply, self.node.keyring().clone()),
-            Call::Why { name, show, reply } => {
-                self.explain(&name, show, reply);
+            Call::Why(question, reply) => {
+                self.explain(&question, reply);
                 Flow::On
             }
             Call::RejoinSeeds { seeds, replay, reply } => self.rejoin_seeds(&seeds, replay, reply),
@@ -357,17 +357,13 @@ impl Driver {
                 let _ = reply.send(test);
                 flow
             }
-            // A replay does not depend on it.
-            Call::Message { to, payload } => self.call_node(
-                &|node, cx| internal::send_message(node, &to, payload.clone(), cx),
-                &|_, _, _| (),
-            ),
+            Call::Message { to, payload } => {
+                self.call_node(&|node, cx| internal::send_message(node, &to, payload.clone(), cx))
+            }
             Call::Flush { begins, reply } => answer(reply, internal::flush(&mut self.node, begins)),
             Call::Record(file) => {
-                // The checkpoint records which RNG nonces come from.
-                super::renew_nonces(&mut self.node);
-                let flight = Box::new(Flight::new(file, self.unix_origin()));
-                self.flight.insert(flight).recorder.begin(&self.node, &self.pool);
+                let flight = self.flight.insert(Box::new(Flight::new(*file)));
+                flight.recorder.begin(&self.node, &self.pool, unix_nanos(self.origin));
                 Flow::On
             }
             Call::TimeToAnswer { query, reply } => {
@@ -487,9 +483,7 @@ impl Driver {
         }
         self.narrator.own = addr;
         let _ = reply.send(Ok(()));
-        self.call_node(&|node, cx| node.move_to(addr, cx), &|recorder, node, out| {
-            recorder.moved(node, addr, out)
-        })
+        self.call_node(&|node, cx| node.move_to(addr, cx))
     }
 
     fn listen_on(
@@ -533,8 +527,8 @@ impl Driver {
         if let Some(disk) = self.disk.take() {
             disk.close().await;
         }
-        if let Some(mut flight) = self.flight.take() {
-            flight.sync().await;
+        if let Some(flight) = self.flight.take() {
+            flight.close(&self.node, &self.pool).await;
         }
         let ended = self.ended.clone();
         drop(self);

@@ -21,12 +21,7 @@ impl Driver {
         self.ops += 1;
         self.pending.insert(self.ops, Pending::Join(reply));
         let op = OpId(self.ops);
-        self.call_node(
-            &|node, cx| node.rejoin_seeds(op, seeds, replay, cx),
-            &|recorder, node, out| {
-                recorder.seeds_rejoined(node, op, seeds.to_vec(), replay, out);
-            },
-        )
+        self.call_node(&|node, cx| node.rejoin_seeds(op, seeds, replay, cx))
     }
 
     /// Why the node dials each address that no member has.

@@ -10,6 +10,5 @@ impl Driver {
         let Some(lost) = self.suspensions.take() else { return };
         let nanos = i64::try_from(lost.as_nanos()).unwrap_or(i64::MAX);
         self.node.add_lost_time(nanos);
-        self.flight.iter_mut().for_each(|it| it.recorder.time_lost(&self.node, nanos));
     }
 }

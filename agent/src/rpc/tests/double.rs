@@ -147,9 +147,9 @@ impl Backend for Double {
         self.call(format!("coordinate {name}")).coordinates.pop_front().unwrap_or_default()
     }
 
-    async fn why(&self, name: &str) -> Option<Explanation> {
-        drop(self.call(format!("why {name}")));
-        None
+    async fn why(&self, name: &str, at: &str) -> Result<Option<Explanation>, AgentError> {
+        drop(self.call(format!("why {name}{at}")));
+        Ok(None)
     }
 
     async fn test_paths(&self) -> std::collections::BTreeMap<String, String> {

@@ -31,10 +31,8 @@ fn staged(cause: &'static str, plant: impl FnOnce(&Machine<'_>, &mut Process) + 
             if is_settled && found["cause"] == cause { Ok(()) } else { Err(found) }
         });
         let text = why("-format=text");
-        assert!(
-            text.contains("observer’s view of victim") && text.contains("Likely cause"),
-            "{text}"
-        );
+        let verdict = if cause == "udp_lost" { "firewalls pass UDP" } else { "Likely cause" };
+        assert!(text.contains("observer’s view of victim") && text.contains(verdict), "{text}");
     });
 }
 

@@ -216,7 +216,8 @@ keys! {
         "disable_keyring_file", Switch, Start, flag "disable-keyring-file" @ 30 => disable_keyring_file: bool;
         "flight_recorder", Text, Start, flag "flight-recorder" @ 57 => flight_recorder: String;
         "flight_recorder_size", Number, Start, flag "flight-recorder-size" @ 58 => flight_recorder_size: u32;
-        "flight_recorder_secrets", Switch, Start, flag "flight-recorder-secrets" @ 59 => flight_recorder_secrets: bool;
+        "flight_recorder_secrets", Switch, Ignored("a recording holds no keys or payloads"), flag "flight-recorder-secrets" @ 59;
+        "disable_flight_recorder", Switch, Start, flag "disable-flight-recorder" @ 69 => disable_flight_recorder: bool;
         "start_join", List, Start, flag "join" @ 51 => start_join: Vec<String>;
         "start_join_wan", List, Start, flag "join-wan" @ 52 => start_join_wan: Vec<String>;
         "retry_join", List, Start, flag "retry-join" @ 53 => retry_join: Vec<String>;

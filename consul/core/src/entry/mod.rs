@@ -196,7 +196,7 @@ pub fn decode<T: for<'a> Deserialize<'a>>(bytes: &[u8]) -> Result<T, EncodingErr
     if *format != FORMAT {
         return Err(EncodingError::Format(*format));
     }
-    uwasa_core::unpack::from_slice(rest).map_err(|error| EncodingError::Damaged(error.to_string()))
+    crate::unpack::from_slice(rest).map_err(|error| EncodingError::Damaged(error.to_string()))
 }
 
 impl Entry {

@@ -396,7 +396,8 @@ pub(super) fn force_leave(ask: &mut Ask<'_>) -> Outcome {
 }
 
 pub(super) fn why(ask: &mut Ask<'_>) -> Outcome {
-    ask.agent(AgentRequest::Why { node: ask.name(), wan: switch(ask, "wan") })
+    let at = ask.params.get("at").map(str::to_owned).unwrap_or_default();
+    ask.agent(AgentRequest::Why { node: ask.name(), at, wan: switch(ask, "wan") })
 }
 
 pub(super) fn monitor(ask: &mut Ask<'_>) -> Outcome {

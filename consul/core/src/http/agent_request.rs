@@ -104,6 +104,8 @@ pub enum AgentRequest {
     Why {
         /// Its name.
         node: String,
+        /// The time of the incident as the user has written it; empty for the latest one.
+        at: String,
         /// In the WAN pool.
         wan: bool,
     },

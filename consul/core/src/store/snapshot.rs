@@ -5,7 +5,6 @@ use std::io::{self, Write as _};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
-use uwasa_core::unpack::Reader;
 
 use super::acl::AclItem;
 use super::ca::CaRow;
@@ -23,6 +22,7 @@ use crate::acl::{Authorizer, Resource};
 use crate::entry::{
     self, CheckDefinition, EncodingError, Listeners, Membership, QueryOptions, Timing,
 };
+use crate::unpack::Reader;
 
 /// Deepest accepted nesting. Real rows need a tenth of it.
 const DEPTH_MAX: u16 = 100;

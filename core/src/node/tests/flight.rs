@@ -1,288 +1,298 @@
-//! A node's flight recording explains its verdicts, and replays to the same effects.
+//! A node's flight recording explains its verdicts.
 
 use super::*;
-use crate::command::{KeyOp, QueryParams};
-use crate::recording::{RING_BYTES_MIN, RecorderOptions, Recording, RecordingError, Replayed};
-use crate::why::{Diagnosis, Explanation, View};
+use crate::command::KeyOp;
+use crate::msg::swim::Alive;
+use crate::recording::{
+    Lookup, RING_BYTES_MIN, Recorder, RecorderOptions, Recording, RecordingError, answer,
+};
+use crate::why::{Account, Diagnosis, Evidence, Explanation, Source, View};
+use crate::wire::swim::encode_alive;
 
-const KEY: &[u8; 16] = b"a-secret-key-123";
-const PAYLOAD: &[u8] = b"a-secret-payload";
+/// The Unix time at which the wire's clock shows zero.
+const ORIGIN: u64 = 1_800_000_000 * SECOND;
+const HOUR: u64 = 3_600 * SECOND;
 
-/// Six nodes with encryption; node 0 is recorded from its first input on.
-fn recorded(options: &RecorderOptions) -> Wire {
-    recorded_under(StateRules::default(), options)
+/// What an agent keeps about its node.
+pub(super) struct Flight {
+    recorder: Recorder,
+    file: Vec<u8>,
+    memory: Evidence,
 }
 
-fn recorded_under(rules: StateRules, options: &RecorderOptions) -> Wire {
-    let keyring = Keyring::with_primary(Key::new(KEY).expect("16 bytes"));
-    let config = Config::from(Options { keyring, snapshot: true, ..Options::lan() });
-    let mut wire = Wire::new(config.with_rules(rules), 6);
+impl Flight {
+    pub(super) fn observe(&mut self, node: &Node, pool: &Pool, source: Source, out: &Outbox) {
+        self.memory.observe_with(node, pool, source, out);
+        self.recorder.observe(node, pool, source, out);
+        self.write(node, pool, node.now());
+    }
+
+    fn write(&mut self, node: &Node, pool: &Pool, now: Instant) {
+        for write in self.recorder.take_writes(node, pool, now) {
+            write.apply(&mut self.file);
+        }
+    }
+}
+
+/// A cluster whose node 0 is recorded in a ring of `bytes`.
+fn recorded(options: Options, nodes: usize, bytes: usize) -> Wire {
+    let mut wire = Wire::new(options, nodes);
     wire.out.listen();
-    wire.recorder = Some(Recorder::new(options, [9; 32]));
-    (1..6).for_each(|node| wire.join(node, &[0]));
-    wire.run(seconds(5));
+    wire.record(bytes, ORIGIN);
+    (1..nodes).for_each(|node| wire.join(node, &[0]));
+    wire.run(seconds(20));
     wire
 }
 
+fn six() -> Wire {
+    recorded(Options::lan(), 6, RecorderOptions::default().bytes)
+}
+
 impl Wire {
-    /// The file of the recorder. To be called once.
+    /// Starts a recorder for node 0, which continues the file if there is one.
+    fn record(&mut self, bytes: usize, origin: u64) {
+        let options = RecorderOptions { bytes, ..RecorderOptions::default() };
+        let file = self.flight.take().map(|it| it.file).unwrap_or_default();
+        let resumed = Recorder::resume(&options, &file);
+        assert_eq!(resumed.is_none(), file.is_empty());
+        let mut recorder = resumed.unwrap_or_else(|| Recorder::new(&options, 9));
+        recorder.begin(self.node(0), &self.pool, origin);
+        self.flight = Some(Flight { recorder, file, memory: Evidence::new() });
+    }
+
+    fn recorded(&mut self) -> (&mut Flight, &Node, &Pool) {
+        let node = self.nodes[0].as_ref().expect("running");
+        (self.flight.as_mut().expect("recorded"), node, &self.pool)
+    }
+
     fn file(&mut self) -> Vec<u8> {
-        let mut file = Vec::new();
-        let recorder = self.recorder.as_mut().expect("recorded");
-        for write in recorder.take_writes(Instant::MAX).expect("fits") {
-            let start = usize::try_from(write.offset).expect("small");
-            file.resize(file.len().max(start + write.bytes.len()), 0);
-            file[start..start + write.bytes.len()].copy_from_slice(&write.bytes);
-        }
-        assert_eq!(recorder.take_writes(Instant::MAX), Ok(Vec::new()), "the recorder has stopped");
-        file
+        let (flight, node, pool) = self.recorded();
+        flight.write(node, pool, Instant::MAX);
+        flight.file.clone()
     }
 
-    /// Events, a query and a key rotation step from `node`, and a cut.
-    fn busy(&mut self, node: usize) {
-        let payload = Bytes::from_static(PAYLOAD);
-        let event =
-            Command::UserEvent { name: "e".into(), payload: payload.clone(), coalesce: false };
-        self.command(node, event);
-        let query = QueryParams { name: "q".into(), payload, ..QueryParams::default() };
-        self.command(node, Command::Query(query));
-        for op in [KeyOp::List, KeyOp::Install(Bytes::from_static(b"a-secret-key-456"))] {
-            self.command(node, Command::Keys { op, relay_factor: 1 });
-        }
-        self.run(seconds(10));
-        self.cut_at = 1 + node;
+    /// What the agent answers with this file. Times are Unix times in nanoseconds.
+    fn why_with(
+        &mut self,
+        file: &[u8],
+        is_complete: bool,
+        name: &str,
+        at: Option<u64>,
+    ) -> Explanation {
+        let (flight, node, pool) = self.recorded();
+        let clock = |at: Instant| (ORIGIN + at.as_nanos()).to_string();
+        let remembered = flight.memory.explain_at(node, pool, name, at, ORIGIN, &clock);
+        let lookup = Lookup::new(&flight.recorder, node, pool, name, at);
+        answer(remembered, lookup.read(file, &|it| it.to_string()), is_complete).expect("known")
+    }
+
+    fn why(&mut self, name: &str, at: Option<u64>) -> Explanation {
+        let file = self.file();
+        self.why_with(&file, true, name, at)
+    }
+
+    /// Lets a node crash and return. Returns the time of the crash.
+    fn incident(&mut self, node: usize) -> u64 {
+        let at = self.now.as_nanos();
+        self.crash(node);
         self.run(seconds(40));
-        self.cut_at = 0;
-        self.run(seconds(70));
+        self.start(node, 2);
+        self.join(node, &[0]);
+        self.run(seconds(80));
+        at
     }
 }
 
-fn replay(file: &[u8]) -> Replayed {
-    Recording::read(file).and_then(|recording| recording.replay()).expect("replays")
+fn account(file: &[u8]) -> Result<Account, RecordingError> {
+    Recording::read(file)?.conclude(Account::of_all())
 }
 
-fn in_format_1(file: &[u8]) -> Vec<u8> {
-    Recording::read(file).expect("a recording").rewritten(1, |_| ())
+fn causes(why: &Explanation) -> Vec<Diagnosis> {
+    why.incidents.iter().map(|it| it.cause).collect()
 }
 
-fn explain(run: &Replayed, name: &str) -> Explanation {
-    run.account.explain(name, &|at| at.as_nanos().to_string()).expect("known")
-}
-
-fn explain_all(run: &Replayed) -> Vec<Explanation> {
-    (0..6).map(|node| explain(run, &format!("n{node}"))).collect()
-}
-
-#[test]
-fn a_replay_reaches_the_verdict_and_names_its_cause() {
-    let mut wire = recorded(&RecorderOptions::default());
-    (0..2).for_each(|node| wire.busy(node));
-    wire.crash(5);
-    wire.run(seconds(60));
-    let run = replay(&wire.file());
-    assert_eq!((run.divergences.len(), run.gaps, run.checkpoints), (0, 0, 1));
-    let why = explain(&run, "n5");
-    assert_eq!((why.view.as_str(), why.cause), ("failed", Diagnosis::ProcessDown));
+/// Whether the explained incident has begun in the 20 s after `at`.
+fn began_after(why: &Explanation, at: u64) -> bool {
+    let incident = why.incidents.iter().find(|it| it.is_explained).expect("one is explained");
+    (at..at + 20 * SECOND).contains(&incident.time.parse().expect("a number"))
 }
 
 #[test]
-fn conclusions_explain_a_recording_whose_states_and_inputs_do_not_decode() {
-    let mut wire = recorded(&RecorderOptions { bytes: 4 * RING_BYTES_MIN, ..Default::default() });
-    (0..3).for_each(|node| wire.busy(node));
-    wire.crash(5);
-    wire.run(seconds(60));
-    let file = wire.file();
-    // This has no conclusions, so its explanations come from the inputs alone.
-    let replayed = replay(&in_format_1(&file));
-    assert!(replayed.checkpoints > 1 && replayed.listed.is_empty());
-    assert_eq!(explain(&replayed, "n5").cause, Diagnosis::ProcessDown);
-
-    // MessagePack never uses this byte.
-    let foreign = Recording::read(&file).expect("a recording").rewritten(2, |it| it.fill(0xc1));
-    let read = Recording::read(&foreign).and_then(|it| it.conclude()).expect("it opens");
-    assert_eq!((read.inputs, &read.divergences[..]), (0, &[][..]));
-    assert_eq!(explain_all(&read), explain_all(&replayed));
-    let forced = replay(&foreign);
-    assert_eq!(forced.divergences.len(), replayed.checkpoints as usize);
-    assert_eq!(explain_all(&forced), explain_all(&replayed));
-}
-
-#[test]
-fn conclusions_take_little_of_the_ring() {
-    for (rounds, percent_max) in [(0, 1), (5, 8)] {
-        let mut wire = recorded(&RecorderOptions::default());
-        (0..rounds).for_each(|round| wire.busy(round));
-        wire.run(seconds(if rounds == 0 { 600 } else { 0 }));
-        let file = wire.file();
-        let body = |file: &[u8]| Recording::read(file).expect("a recording").bodies().len();
-        let (new, old) = (body(&file), body(&in_format_1(&file)));
-        assert!(new * 100 <= old * (100 + percent_max), "{rounds}: {new} against {old} bytes");
-    }
-}
-
-#[test]
-fn format_1_is_listed_from_its_divergence_on_and_gives_no_cause_that_reaches_past_it() {
-    let mut wire = recorded(&RecorderOptions::default());
-    // The first incident is over long before the divergence, the second is still open, and the third follows it.
-    wire.crash(3);
+fn the_recording_says_what_the_agent_remembers() {
+    let mut wire = six();
+    wire.incident(5);
+    wire.crash(4);
+    wire.run(seconds(600));
+    wire.start(4, 2);
+    wire.join(4, &[0]);
+    wire.cut_at = 1;
     wire.run(seconds(40));
-    wire.start(3, 2);
-    wire.join(3, &[0]);
-    wire.run(seconds(60));
+    wire.cut_at = 0;
+    wire.run(seconds(120));
+    for name in (0..6).map(|node| format!("n{node}")) {
+        let (recorded, remembered) = (wire.why(&name, None), wire.why_with(&[], true, &name, None));
+        assert_eq!((recorded.notes.len(), remembered.notes.len()), (0, 1), "{recorded:?}");
+        assert_eq!((recorded.cause, recorded.view), (remembered.cause, remembered.view), "{name}");
+        assert!(
+            recorded
+                .incidents
+                .ends_with(&remembered.incidents[1.min(remembered.incidents.len())..])
+        );
+    }
+}
+
+#[test]
+fn a_time_selects_an_incident_from_before_a_restart() {
+    let mut wire = six();
+    let crash = ORIGIN + wire.incident(5);
     wire.crash(4);
     wire.run(seconds(40));
-    let (recorder, diverged) = (wire.recorder.take(), wire.now);
-    wire.send_event("unrecorded", 0, false);
-    wire.recorder = recorder;
-    wire.crash(5);
-    wire.run(seconds(60));
-    let file = wire.file();
-    let (whole, part) = (replay(&file), replay(&in_format_1(&file)));
-    let causes = |run| ["n3", "n4", "n5"].map(|name| explain(run, name).cause);
-    assert_eq!(causes(&whole), [Diagnosis::ProcessDown; 3]);
-    assert_eq!(causes(&part), [Diagnosis::ProcessDown, Diagnosis::Unknown, Diagnosis::None]);
-    assert_eq!(explain(&part, "n5").view, View::Unknown);
-
-    let [period] = &part.listed_periods[..] else { panic!("{:?}", part.listed_periods) };
-    assert!(part.divergences.is_empty() && period.from >= diverged);
-    assert_eq!(period.until, whole.account.end());
-    let about_n5 = part.listed.iter().filter(|it| part.account.name(it.subject) == "n5");
-    let texts: Vec<_> = about_n5.map(|it| it.text.as_str()).collect();
-    let is_death =
-        |it: &&str| it.starts_with("is told by n") && it.contains("n5 was declared dead");
-    assert!(texts.iter().any(is_death), "{texts:?}");
-    assert!(part.listed.iter().any(|it| it.text.ends_with(": refused")));
-}
-
-#[test]
-fn only_the_same_release_and_commit_are_the_same_build() {
-    let commit = "0123456789abcdef0123456789abcdef01234567";
-    let file = recorded(&RecorderOptions { commit, ..RecorderOptions::default() }).file();
-    let recording = Recording::read(&file).expect("a recording");
-    assert!(recording.is_of_build(commit));
-    assert!(!recording.is_of_build("unknown") && !recording.is_of_build(&commit.replace('a', "b")));
-}
-
-#[test]
-fn a_ring_that_has_wrapped_replays_from_any_checkpoint() {
-    for rounds in 20..28 {
-        let options = RecorderOptions { bytes: RING_BYTES_MIN, ..RecorderOptions::default() };
-        let mut wire = recorded(&options);
-        (0..rounds).for_each(|round| wire.busy(round % 5));
-        let file = wire.file();
-        assert!(file.len() <= RING_BYTES_MIN);
-        let run = replay(&file);
-        assert_eq!((&run.divergences[..], run.gaps), (&[][..], 0), "{rounds}");
-        assert!(
-            run.account.start() > Instant::ZERO && run.checkpoints >= 2,
-            "{rounds}: {}",
-            run.checkpoints
-        );
-        assert_eq!(run.account.end(), wire.node(0).now());
-    }
-}
-
-#[test]
-fn a_batch_of_inputs_does_not_outgrow_a_small_ring() {
-    // With the copies that a search would send again, the node's state alone would be too large for this ring.
-    let rules = StateRules { ring_gossip: false, ..StateRules::default() };
-    let mut wire =
-        recorded_under(rules, &RecorderOptions { bytes: RING_BYTES_MIN, ..Default::default() });
-    let event = |number: u8| Command::UserEvent {
-        name: "e".into(),
-        payload: vec![number; 400].into(),
-        coalesce: false,
-    };
-    (0..9).for_each(|number| wire.command(1, event(number)));
-    wire.run(seconds(10));
-    assert_eq!(replay(&wire.file()).account.end(), wire.node(0).now());
-}
-
-#[test]
-fn keys_and_payloads_are_recorded_only_on_request() {
-    for secrets in [false, true] {
-        let options = RecorderOptions { bytes: 4 * RING_BYTES_MIN, secrets, ..Default::default() };
-        let mut wire = recorded(&options);
-        (0..12).for_each(|round| wire.busy(round % 2));
-        let file = wire.file();
-        assert_eq!(replay(&file).divergences, []);
-        let text = Recording::read(&file).expect("a recording").bodies();
-        // Lists of keys are in base64.
-        for secret in [&KEY[..], PAYLOAD, b"a-secret-key-456", b"YS1zZWNyZXQta2V5"] {
-            let is_found = text.windows(secret.len()).any(|window| window == secret);
-            assert_eq!(is_found, secrets, "{}", String::from_utf8_lossy(secret));
-        }
-    }
-}
-
-#[test]
-fn a_gossiped_event_keeps_its_age_when_its_payload_is_replaced() {
-    let mut wire = recorded(&RecorderOptions::default());
-    wire.crash(0);
-    let payload = Bytes::from_static(PAYLOAD);
-    wire.command(1, Command::UserEvent { name: "e".into(), payload, coalesce: false });
-    wire.run(Duration::from_millis(50));
-    // The new process withholds the late gossip. Without the age it would hold the event, and run it later.
+    wire.file();
+    // The wire's clock goes on, so the new process has a later origin instead.
     wire.start(0, 2);
-    wire.recorder = Some(Recorder::new(&RecorderOptions::default(), [9; 32]));
-    wire.run(seconds(20));
-    assert_eq!(replay(&wire.file()).divergences, []);
+    wire.record(RecorderOptions::default().bytes, ORIGIN + HOUR);
+    wire.join(0, &[1]);
+    wire.run(seconds(80));
+    let cut = ORIGIN + HOUR + wire.now.as_nanos();
+    wire.black_hole = true;
+    wire.incident(5);
+
+    let latest = wire.why("n5", None);
+    assert_eq!(causes(&latest), [Diagnosis::ProcessDown, Diagnosis::Unreachable]);
+    assert!(began_after(&latest, cut) && latest.cause == Diagnosis::Unreachable);
+    let earlier = wire.why("n5", Some(crash + 30 * SECOND));
+    assert!(began_after(&earlier, crash) && earlier.notes.is_empty(), "{earlier:?}");
+    assert!(
+        earlier.cause == Diagnosis::ProcessDown && earlier.text().contains("connection refused")
+    );
+    assert!(
+        wire.why("n5", Some(crash - HOUR)).text().contains("No incident is known at that time")
+    );
+    // The restart has ended the incident of a member that the new process has never seen alive.
+    let gone = wire.why("n4", Some(crash));
+    assert!(gone.cause == Diagnosis::ProcessDown && gone.incidents[0].until.is_some(), "{gone:?}");
 }
 
 #[test]
-fn a_divergence_names_its_input() {
-    let mut wire = recorded(&RecorderOptions::default());
-    let recorder = wire.recorder.take();
-    wire.send_event("unrecorded", 0, false);
-    wire.recorder = recorder;
-    wire.run(seconds(5));
-    let run = replay(&wire.file());
-    let [divergence] = &run.divergences[..] else { panic!("{:?}", run.divergences) };
-    assert_eq!((divergence.number, divergence.at), (run.inputs + 1, Instant::ZERO + seconds(5)));
-    assert_eq!(divergence.input, "Timeout");
+fn an_incident_keeps_its_wall_time_when_the_clock_steps_later() {
+    let mut wire = six();
+    let mut crashes = Vec::new();
+    for origin in [ORIGIN, ORIGIN + 9 * HOUR, ORIGIN + 5 * HOUR] {
+        let (flight, node, pool) = wire.recorded();
+        flight.recorder.follow_clock(node, pool, origin);
+        crashes.push(origin + wire.incident(5));
+    }
+    let all = wire.why("n5", None);
+    assert_eq!(causes(&all), [Diagnosis::ProcessDown; 3]);
+    for (incident, crash) in all.incidents.iter().zip(&crashes) {
+        assert!((*crash..crash + 20 * SECOND).contains(&incident.time.parse().expect("a number")));
+        assert!(began_after(&wire.why("n5", Some(crash + 30 * SECOND)), *crash), "{crash}");
+    }
+}
+
+#[test]
+fn events_keys_and_tags_write_nothing_among_52_members() {
+    let mut wire = recorded(Options::lan(), 52, RecorderOptions::default().bytes);
+    wire.incident(5);
+    let before = wire.file();
+    let key = Bytes::from_static(b"a-secret-key-456");
+    wire.command(1, Command::Keys { op: KeyOp::Install(key), relay_factor: 0 });
+    wire.command(2, Command::SetTags([("load", "high")].into_iter().collect()));
+    for minute in 1..6 {
+        let payload = Bytes::from_static(b"a-secret-payload");
+        wire.command(minute, Command::UserEvent { name: "e".into(), payload, coalesce: false });
+        wire.run(seconds(60));
+    }
+    assert!(wire.file() == before && before.len() < 10_000, "{}", before.len());
+    assert_eq!(wire.why("n5", None).cause, Diagnosis::ProcessDown);
+}
+
+#[test]
+fn the_rosters_of_a_restart_loop_among_5000_members_displace_no_incident() {
+    let mut wire = recorded(Options::lan(), 6, 1 << 20);
+    wire.incident(5);
+    let vsn = wire.config.vsn();
+    for number in 0..5_000_u16 {
+        let name = format!("host-{:08x}", crc32fast::hash(&number.to_be_bytes()));
+        let ([high, low], mut bytes) = (number.to_be_bytes(), Vec::new());
+        let (addr, vsn) = (Some(&[10, 1, high, low][..]), Some(&vsn.0[..]));
+        encode_alive(
+            &Alive { incarnation: 1, node: &name, addr, port: 1, meta: None, vsn },
+            &mut bytes,
+        );
+        wire.input(0, Input::Datagram { from: silent(1), bytes: &bytes });
+    }
+    for restart in 1..20 {
+        wire.file();
+        wire.record(1 << 20, ORIGIN + restart * HOUR);
+    }
+    let file = wire.file();
+    assert!(file.len() < 140_000, "{}", file.len());
+    assert_eq!(causes(&wire.why("n5", None)), [Diagnosis::ProcessDown]);
+    assert!(account(&file).expect("it opens").observations(&|_| String::new()).len() > 5_000);
+}
+
+#[test]
+fn a_ring_that_has_wrapped_has_the_latest_incidents_and_all_members() {
+    let mut wire = recorded(Options::lan(), 4, RING_BYTES_MIN);
+    let mut crash = 0;
+    for round in 0..150 {
+        if round % 40 == 39 {
+            wire.file();
+            wire.record(RING_BYTES_MIN, ORIGIN);
+        }
+        crash = ORIGIN + wire.incident(3);
+    }
+    let file = wire.file();
+    let recording = Recording::read(&file).expect("a recording");
+    assert!(file.len() <= RING_BYTES_MIN && recording.gaps() == 0 && !recording.is_truncated());
+    let why = wire.why("n3", None);
+    assert!((20..100).contains(&why.incidents.len()) && began_after(&why, crash), "{why:?}");
+    let healthy = account(&file).expect("it opens").explain("n1", None, &|_| String::new());
+    assert_eq!(healthy.expect("listed").view, View::Alive);
 }
 
 #[test]
 fn a_damaged_file_gives_an_error_or_its_intact_part() {
-    let mut wire = recorded(&RecorderOptions { bytes: RING_BYTES_MIN, ..Default::default() });
-    (0..8).for_each(|round| wire.busy(round % 5));
+    let mut wire = six();
+    (1..6).for_each(|node| _ = wire.incident(node));
     let file = wire.file();
-    let whole = replay(&file).inputs;
-    let mut partial = 0;
-    for place in (0..file.len()).step_by(file.len() / 40) {
+    let explained = |file: &[u8]| {
+        let account = account(file).ok()?;
+        let why = |node| account.explain(&format!("n{node}"), None, &|_| String::new());
+        Some((1..6).filter_map(why).filter(|it| it.cause == Diagnosis::ProcessDown).count())
+    };
+    assert_eq!(explained(&file), Some(5));
+    for place in (64..file.len()).step_by(file.len() / 40) {
         let mut flipped = file.clone();
         flipped[place] ^= 0x10;
-        for damaged in [&flipped[..], &file[..place]] {
-            let Ok(run) = Recording::read(damaged).and_then(|it| it.replay()) else { continue };
-            assert!(run.divergences.is_empty() && run.inputs <= whole, "{place}");
-            partial += usize::from(run.inputs < whole);
-        }
+        assert!(explained(&flipped) >= Some(4) && explained(&file[..place]) <= Some(5), "{place}");
     }
-    assert!(partial > 40, "{partial}");
     assert!(matches!(Recording::read(b"{}"), Err(RecordingError::Header)));
 }
 
 #[test]
-fn a_damaged_frame_after_the_last_checkpoint_counts_as_a_gap() {
-    let mut wire = recorded(&RecorderOptions { bytes: 8 * RING_BYTES_MIN, ..Default::default() });
-    (0..2).for_each(|node| wire.busy(node));
-    let mut file = wire.file();
-    let whole = replay(&file);
-    assert_eq!((whole.checkpoints, whole.gaps), (1, 0));
-    let place = file.len() / 3;
-    file[place] ^= 0x10;
-    let part = replay(&file);
-    assert!(part.account.end() < whole.account.end());
-    assert_eq!(part.gaps, 1);
+fn memory_supplies_an_incident_whose_write_was_lost() {
+    let mut wire = six();
+    let first = ORIGIN + wire.incident(5);
+    wire.file();
+    wire.record(RecorderOptions::default().bytes, ORIGIN);
+    let file = wire.file();
+    wire.run(seconds(100));
+    let second = ORIGIN + wire.incident(5);
+    for (at, crash, note) in [(None, second, "memory"), (Some(first), first, "could not write")] {
+        let why = wire.why_with(&file, false, "n5", at);
+        assert!(began_after(&why, crash) && why.text().contains(note), "{why:?}");
+    }
 }
 
 #[test]
-fn short_payloads_get_distinct_stand_ins() {
-    let redactor = crate::wire::redact::Redactor::new([9; 32]);
-    let stand_ins = |len: usize, count: u16| {
-        let all = (0..count).map(|it| redactor.secret(&it.to_le_bytes()[..len]));
-        all.collect::<std::collections::BTreeSet<_>>().len()
-    };
-    assert_eq!((stand_ins(1, 256), stand_ins(2, 4_096)), (256, 4_096));
-    assert_ne!(redactor.secret(b"password"), b"password"[..]);
+fn a_member_that_was_never_suspected_gets_no_cause() {
+    let mut wire = recorded(Options::lan(), 2, RING_BYTES_MIN);
+    // Acks take longer than the probe's timeout, and arrive before its end.
+    (wire.datagram_delay, wire.stream_delay) = (300 * MILLISECOND, SECOND);
+    wire.run(seconds(5));
+    let why = wire.why("n1", None);
+    assert!(why.incidents.is_empty() && !why.evidence.is_empty(), "{why:?}");
+    assert_eq!((why.cause, &*why.summary), (Diagnosis::None, "n0 has not suspected it."));
 }

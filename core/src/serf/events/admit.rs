@@ -1,7 +1,5 @@
 //! Decides which user events a member runs (`catch_up_events`). docs/agent/events.md has the rule's five sentences.
 
-use serde::{Deserialize, Serialize};
-
 use crate::time::{MILLISECOND, Moment};
 
 /// For this long after its first merge, a process withholds the events that seem older than its start. Later it runs them, as Serf
@@ -9,8 +7,7 @@ use crate::time::{MILLISECOND, Moment};
 const YOUNG: u64 = 600_000 * MILLISECOND;
 
 /// What a process knows about the beginning of its membership. Under Serf's rules it stays at the default, which admits everything.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Membership {
     /// The member's own snapshot continues its membership, and says up to which Lamport time it has handled events.
     pub is_resumed: bool,

@@ -18,7 +18,6 @@
 use core::ops::Range;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::admit::{Admission, Membership, Offer, admit};
 use super::known::Known;
@@ -36,8 +35,7 @@ use crate::time::{Instant, Moment};
 use crate::trace::EventPath;
 use crate::wire::serf::{decode_user_event, encode_user_event, user_event_len};
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct CatchUp {
     pub(crate) membership: Membership,
     pub(crate) known: Known,

@@ -9,8 +9,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use serde::{Deserialize, Serialize};
-
 use crate::collections::CollectTree as _;
 use crate::pool::{NodeId, Pool};
 use crate::time::{Moment, SECOND};
@@ -21,7 +19,7 @@ const RECENT: u64 = 600 * SECOND;
 const RECENT_MAX: usize = 256;
 
 /// When a node has learned of its members.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub struct Known {
     /// The members that the node has learned of lately, but after its first merge. The oldest comes first.
     recent: VecDeque<(NodeId, Moment)>,

@@ -13,7 +13,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::collections::CollectTree as _;
 use crate::config::Config;
@@ -25,7 +24,6 @@ use crate::stats::{DropReason, Stats};
 use crate::swim::Swim;
 use crate::time::{Instant, Moment, SECOND};
 use crate::timers::{TimerKind, Timers};
-use crate::wire::redact::Redactor;
 use crate::wire::serf::{decode_user_event, encode_user_event};
 
 /// How long after its start a node holds events: longer than an application needs to ask for a join.
@@ -42,31 +40,20 @@ const HELD_BYTES_MAX: usize = 1_024 * 1_024;
 const HELD: TimerKind = TimerKind::QueryExpiry(QueryId { ltime: 0, id: 0 });
 
 /// What a node holds back that no state exchange has made a member of a cluster yet.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(crate) struct Newcomer {
     /// Until then events are held: nobody seems to answer.
     settles_at: Instant,
     /// For when the timer is set, if it is.
     timer: Option<Instant>,
-    /// Messages by Lamport time, each without its age, and when it was sent. Checkpoints up to 0.1.7 have another form.
-    #[serde(default, rename = "held_events")]
+    /// Messages by Lamport time, each without its age, and when it was sent.
     held: BTreeMap<(u64, Bytes), Option<Moment>>,
     /// The held messages that first arrived later than [`START`] after the start.
-    #[serde(default)]
     late: Vec<(u64, Bytes)>,
-    #[serde(default, rename = "held_bytes")]
     bytes: usize,
 }
 
 impl Newcomer {
-    pub(in crate::serf) fn redact(&mut self, redactor: &Redactor) {
-        let held = self.held.iter();
-        self.held = held
-            .map(|((ltime, it), sent)| ((*ltime, redactor.serf_message(it)), *sent))
-            .collect_tree();
-        self.late.iter_mut().for_each(|(_, it)| *it = redactor.serf_message(it));
-    }
-
     pub(crate) fn new(now: Instant) -> Self {
         let (held, late) = Default::default();
         Self { settles_at: now.plus_nanos(START), timer: None, held, late, bytes: 0 }

@@ -19,7 +19,6 @@
 use core::net::SocketAddr;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use crate::command::QueryParams;
 use crate::event::ShutDownReason;
@@ -45,7 +44,7 @@ const PINGS: u32 = 4;
 const FAREWELL_MULT: u32 = 5;
 
 /// The votes so far.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Vote {
     responses: u32,
     /// Those that know this node, by its address, under the name.
@@ -81,7 +80,7 @@ impl Vote {
 }
 
 /// Where a contest stands.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Step {
     /// The others are asked, and the rival's address is looked at.
     Asking,
@@ -94,7 +93,7 @@ enum Step {
 }
 
 /// A contest about the own name.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Contest {
     rival: Rival,
     step: Step,

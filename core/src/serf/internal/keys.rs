@@ -4,8 +4,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use serde::{Deserialize, Serialize};
-
 use crate::command::{KeyOp, KeyReport, OpError, QueryParams, Reply};
 use crate::ids::OpId;
 use crate::layer::{Action, SwimCx};
@@ -14,7 +12,6 @@ use crate::serf::Serf;
 use crate::serf::query::Purpose;
 use crate::stats::{DropReason, Stats};
 use crate::swim::Swim;
-use crate::wire::redact::Redactor;
 use crate::wire::serf::{decode_key_response, encode_key_request};
 
 /// Most key operations that wait for others to end.
@@ -28,7 +25,7 @@ const KEY_TEXT_MAX: usize = 44;
 const MESSAGE_BYTES_MAX: usize = 1_024;
 
 /// Key operations that wait or run.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct KeyOps {
     /// In the order they were asked for.
     waiting: VecDeque<Waiting>,
@@ -36,7 +33,7 @@ pub(super) struct KeyOps {
     listings: u32,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 struct Waiting {
     op: OpId,
     key_op: KeyOp,
@@ -44,7 +41,7 @@ struct Waiting {
 }
 
 /// A key operation under way.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(in crate::serf) struct KeyTask {
     op: OpId,
     listing: bool,
@@ -80,14 +77,6 @@ impl KeyTask {
             report.messages.insert(from.into(), message);
         }
         report.responses == report.nodes
-    }
-}
-
-impl KeyTask {
-    /// Removes the keys that members have listed so far.
-    pub(in crate::serf) fn redact(&mut self) {
-        self.report.keys.clear();
-        self.report.primary_keys.clear();
     }
 }
 
@@ -148,10 +137,6 @@ impl Serf {
 }
 
 impl KeyOps {
-    pub(super) fn redact(&mut self, redactor: &Redactor) {
-        self.waiting.iter_mut().for_each(|waiting| redactor.key_op(&mut waiting.key_op));
-    }
-
     /// The node stops: the commands that were not started.
     pub(super) fn abort(&mut self) -> impl Iterator<Item = OpId> {
         core::mem::take(&mut self.waiting).into_iter().map(|waiting| waiting.op)

@@ -3,7 +3,6 @@
 use core::net::SocketAddr;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::relay::{addressee, reachable, relay};
 use super::{INTERNAL_PREFIX, MESSAGE_BYTES_MAX};
@@ -34,7 +33,7 @@ pub(super) const OPEN_MAX: usize = 4_096;
 pub(super) const TAG_FILTERS_MAX: usize = 64;
 
 /// What an answer must know about its query.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(in crate::serf) struct Asked {
     pub(in crate::serf) query: QueryId,
     /// Where the asker wants the answer, as it wrote the address.
@@ -49,7 +48,7 @@ pub(in crate::serf) struct Asked {
 }
 
 /// Who is to answer a query.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(in crate::serf) enum Holder {
     /// The application, once it was told.
     Application,
@@ -58,7 +57,7 @@ pub(in crate::serf) enum Holder {
 }
 
 /// A query that may still be answered.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Open {
     asked: Asked,
     holder: Holder,

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::answer::TAG_FILTERS_MAX;
 use super::{MESSAGE_BYTES_MAX, Queries};
@@ -31,7 +30,7 @@ pub(super) const OWN_MAX: usize = 1_024;
 const PACKET_OVERHEAD: usize = 3;
 
 /// Who wants the answers to an own query.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(in crate::serf) enum Purpose {
     /// The application: acks and answers become events.
     Command(OpId),
@@ -42,7 +41,7 @@ pub(in crate::serf) enum Purpose {
 }
 
 /// An own query under way.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Own {
     id: u32,
     pub(super) deadline: Instant,
@@ -53,7 +52,6 @@ pub(super) struct Own {
     responses: BTreeSet<Box<str>>,
     purpose: Purpose,
     /// The members that were asked by name and have not responded. If it starts empty, only the timeout ends the query.
-    #[serde(skip)]
     awaited: BTreeSet<Box<str>>,
 }
 
@@ -81,14 +79,6 @@ impl Own {
 }
 
 impl Serf {
-    pub(in crate::serf) fn redact_own_queries(&mut self) {
-        for own in self.queries.own.values_mut() {
-            if let Purpose::Keys(task) = &mut own.purpose {
-                task.redact();
-            }
-        }
-    }
-
     /// Command: ask. Acks and answers arrive as events, `Done` comes at the deadline.
     pub(crate) fn query(
         &mut self,

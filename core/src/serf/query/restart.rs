@@ -9,8 +9,6 @@
 //!
 //! These time limits do not apply to a query that was sent again after a cut, which can be many seconds old.
 
-use serde::{Deserialize, Serialize};
-
 use super::{INTERNAL_PREFIX, Queries};
 use crate::config::Config;
 use crate::msg::serf::{QUERY_FLAG_RESENT, QueryMessage};
@@ -21,7 +19,7 @@ const UNJOINED: u64 = 8;
 /// Gossip intervals after which no earlier query is left. A low Lamport time then only means that its sender lags behind.
 const JOINED: u64 = 32;
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Restart {
     at: Instant,
     /// The query clock of the first peer with which this node exchanged states.

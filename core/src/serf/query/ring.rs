@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::ids::QueryId;
@@ -11,7 +10,7 @@ use crate::ids::QueryId;
 const SLOT_IDS_MAX: usize = 256;
 
 /// The queries of one Lamport time.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 struct Slot {
     ltime: u64,
     ids: SmallVec<[u32; 2]>,
@@ -29,7 +28,7 @@ pub(super) enum Place {
 }
 
 /// Slots by Lamport time modulo their number; most nodes use few of them.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Ring {
     slots: u32,
     used: BTreeMap<u64, Slot>,

@@ -9,7 +9,6 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
 
 use super::answer::{Asked, OPEN_MAX};
 use crate::ids::QueryId;
@@ -21,7 +20,6 @@ use crate::serf::Serf;
 use crate::swim::Swim;
 use crate::time::{Instant, MILLISECOND, duration_nanos};
 use crate::timers::TimerKind;
-use crate::wire::redact::Redactor;
 use crate::wire::serf::{decode_filter, decode_query};
 
 /// The time that a requester gets for each reply.
@@ -31,7 +29,7 @@ const BURST: u64 = 64;
 /// The delay takes at most this fraction of the query's timeout.
 const TIMEOUT_DIVISOR: u64 = 4;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 struct Held {
     at: Instant,
     asked: Asked,
@@ -39,7 +37,7 @@ struct Held {
     message: Bytes,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Stagger {
     /// When the replies to all queries so far would have been received, at one per [`REPLY_GAP`].
     busy_until: Instant,
@@ -103,12 +101,6 @@ impl Serf {
             && let Some(Ok(decoded)) = message.get(1..).map(decode_query)
         {
             self.take_query(asked, &decoded, swim, cx);
-        }
-    }
-
-    pub(in crate::serf) fn redact_held_queries(&mut self, redactor: &Redactor) {
-        for held in &mut self.queries.stagger.held {
-            held.message = redactor.serf_message(&held.message);
         }
     }
 }

@@ -1,7 +1,5 @@
 //! A random order of `0..len` that takes 32 bytes: place by place, it is computed from a key.
 
-use serde::{Deserialize, Serialize};
-
 use crate::rng::Rng;
 
 /// Rounds of the network. Four would do for large digits (Luby and Rackoff). With small ones, two places in a row lead to
@@ -12,7 +10,7 @@ const ROUNDS: u64 = 8;
 ///
 /// A Feistel network over pairs of digits below `side`, the smallest number whose square reaches `len`. What falls
 /// outside is put through again until it falls inside, which is rare: fewer than `2 * side` of the pairs are too many.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Permutation {
     len: u64,
     side: u64,

@@ -6,8 +6,6 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::permutation::Permutation;
 use crate::pool::NodeId;
 use crate::rng::Rng;
@@ -16,14 +14,14 @@ use crate::rng::Rng;
 const COMPUTED_MIN: usize = 4_096;
 
 /// The ring and a place in it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) struct Ring {
     order: Order,
     /// The next place to be visited.
     cursor: usize,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 enum Order {
     Listed(Vec<NodeId>),
     Computed { members: Arc<[NodeId]>, permutation: Permutation },

@@ -5,15 +5,13 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::{Member, Record};
 use crate::idmap::IdMap;
 use crate::pool::{NodeId, ProfileId};
 use crate::trace::{MemberState, MemberStatus};
 
 /// What one observer keeps about one subject.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Row {
     /// [`ABSENT`] while the observer does not know the subject.
     profile: u32,
@@ -118,7 +116,7 @@ impl Row {
 const ONE_DIFFERS_IN: usize = 8;
 
 /// Which ids may differ: a bit for every 64th. Mostly it says no, which spares a look at memory that is not at hand.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Traces(u64);
 
 impl Traces {
@@ -132,7 +130,7 @@ impl Traces {
 }
 
 /// The rows of one table, by id.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug)]
 pub(super) enum Rows {
     /// A list of its own.
     Own(Vec<Row>),

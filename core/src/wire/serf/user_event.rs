@@ -70,7 +70,7 @@ pub fn decode_user_event(body: &[u8]) -> Result<UserEventMessage<'_>, DecodeErro
 /// A node that takes an event for older than it is may withhold it for good. The datagram's checksum cannot prevent that: gossip on pings
 /// and acks has none, and Serf's agents pass a damaged message on as they got it.
 ///
-/// The payload is left out, because flight recordings replace it: they would lose the age, and reveal 16 bits of a secret.
+/// The payload is left out, because the members of earlier releases compute the checksum without it.
 fn checked_age(age: u32, event: &UserEventMessage<'_>) -> [u8; CHECKED_AGE_BYTES] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&age.to_be_bytes());

@@ -5,15 +5,13 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
-use uwasa_core::recording::{RING_BYTES_MAX, Recording, is_recording};
+use uwasa_core::recording::{RING_BYTES_MAX, is_recording};
 use uwasa_core::text::shown;
 use uwasa_core::why::View;
-use uwasa_sim_base::{counted, grouped, input};
-use uwasa_sim_engine::results::history::Document;
-use uwasa_sim_report::flight::{self, Summary};
+use uwasa_sim_base::{counted, input};
+use uwasa_sim_report::flight::{self, ONLY_LISTED, Summary};
 
 use super::{Console, Exit};
-use crate::search::swarm::trial::caught;
 
 /// Most members that the terminal lists.
 const LISTED_MAX: usize = 20;
@@ -31,19 +29,14 @@ pub(super) fn is_other_binary(path: &Path) -> bool {
     path.is_file() && matches!(input::text(path), Err(input::InputError::Encoding(_)))
 }
 
-/// Explains the recording, and writes its report into a directory in `out`. `commit` is the commit of this program.
-pub(super) fn replay(file: &Path, out: &Path, commit: &str, console: &mut Console) -> Exit {
+/// Explains the recording, and writes its report into a directory in `out`.
+pub(super) fn replay(file: &Path, out: &Path, console: &mut Console) -> Exit {
     let name = file.file_stem().unwrap_or_default().to_string_lossy();
-    let replayed = input::bytes(file, RING_BYTES_MAX as u64).map_err(|error| error.to_string()).and_then(|bytes| {
-        let recording = Recording::read(&bytes).map_err(|error| error.to_string())?;
-        let replayed = caught(|| if recording.is_of_build(commit) { recording.replay() } else { recording.conclude() })
-            .map_err(|panic| format!("the core panicked ({panic}): if the file was not altered, report this bug with it"))?
-            .map_err(|error| error.to_string())?;
-        let history = Document::of_replay(&name, &replayed);
-        Ok((Summary::new(&recording, &replayed, &history), history))
-    });
-    let (summary, history) = match replayed {
-        Ok(replayed) => replayed,
+    let bytes = input::bytes(file, RING_BYTES_MAX as u64).map_err(|error| error.to_string());
+    let read =
+        bytes.and_then(|bytes| flight::read(&name, &bytes).map_err(|error| error.to_string()));
+    let (summary, history) = match read {
+        Ok(read) => read,
         Err(error) => {
             console.error(format!("{}: cannot be replayed: {error}", file.display()));
             return Exit::Input;
@@ -56,7 +49,7 @@ pub(super) fn replay(file: &Path, out: &Path, commit: &str, console: &mut Consol
         return Exit::Failed;
     }
     console.line(row("report", &out.join("report.html").display().to_string()));
-    if summary.divergences.is_empty() { Exit::Met } else { Exit::Missed }
+    Exit::Met
 }
 
 fn row(label: &str, text: &str) -> String {
@@ -72,44 +65,23 @@ fn print(file: &Path, summary: &Summary, console: &mut Console) {
     ));
     let build = summary.build.as_deref().unwrap_or("0.1.7 or earlier");
     console.line(row("agent", build));
-    let checkpoints = counted(summary.checkpoints as usize, "checkpoint");
-    let is_equal = summary.divergences.is_empty() && summary.listed_periods.is_empty();
-    let verdict = if is_equal { ": no divergence" } else { "" };
-    console.line(if summary.is_replayed {
-        row("replayed", &format!("{} inputs from {checkpoints}{verdict}", grouped(summary.inputs)))
-    } else {
-        row("read", &format!("the agent's conclusions from {checkpoints}; only a simulator of the same build replays the inputs"))
-    });
-    for period in &summary.listed_periods {
-        let text = format!(
-            "{} to {}: the agent followed other gossip rules than this simulator",
-            period.from, period.until
-        );
-        console.line(row("only listed", &text));
+    if summary.build.is_none() {
+        console.line(row("only listed", ONLY_LISTED));
     }
     if summary.gaps > 0 {
         let gaps = counted(summary.gaps as usize, "gap");
-        console.line(row(
-            "missing",
-            &format!("{gaps} of lost or damaged frames, each up to the next checkpoint"),
-        ));
+        console.line(row("missing", &format!("{gaps} of lost or damaged frames")));
     }
     if summary.is_truncated {
         console.line(row("truncated", "the file ends inside a frame: copy it again for the rest"));
     }
-    for divergence in &summary.divergences {
-        console.line(row("DIVERGED", divergence));
-    }
-    if !summary.divergences.is_empty() {
-        console.line(row(
-            "",
-            "that is a bug, unless the agent was built from other sources than this simulator",
-        ));
-    }
     let explained = summary.members.iter().map(|member| {
         let verdict = member.explained.map(|at| &member.changes[at]);
         let verdict = verdict.map_or(String::new(), |it| format!("{} at {}, ", it.text, it.time));
-        let text = format!("{verdict}{} at the end. {}", member.view.as_str(), member.summary);
+        let others =
+            if member.incidents.len() > 1 { " The report lists its other incidents." } else { "" };
+        let text =
+            format!("{verdict}{} at the end. {}{others}", member.view.as_str(), member.summary);
         row(&shown(&member.subject, ""), &text)
     });
     print_some(explained.collect(), console);

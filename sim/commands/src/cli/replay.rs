@@ -45,7 +45,6 @@ pub(super) fn replay(args: &ReplayArgs, program: &Program, console: &mut Console
         return flight::replay(
             &args.file,
             args.out.as_deref().unwrap_or("reports".as_ref()),
-            program.commit,
             console,
         );
     }

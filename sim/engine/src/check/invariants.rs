@@ -4,7 +4,6 @@ mod ack_identity;
 mod bounds;
 mod calm;
 mod causes;
-mod checkpoints;
 mod clusters_apart;
 mod convergence;
 mod delivery;
@@ -48,7 +47,6 @@ pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker>
         "dissemination" => Box::<dissemination::Checker>::default(),
         "calm" => Box::new(calm::Checker::new(scenario)),
         "drained" => Box::<drained::Checker>::default(),
-        "checkpoints" => Box::<checkpoints::Checker>::default(),
         "protocol" => Box::<model::Checker>::default(),
         _ => unreachable!("the invariant {name} has no checker"),
     }

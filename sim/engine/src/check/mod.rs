@@ -287,7 +287,6 @@ pub fn names_for(datacenter: &Scenario) -> Vec<&'static str> {
         Scope::Gossip | Scope::Pairs => true,
         Scope::Cuts => datacenter.has_cuts(),
         Scope::Strangers => datacenter.has_strangers(),
-        Scope::Buggified => is_buggified(datacenter),
         Scope::With(feature) => datacenter.servers().is_some_and(|it| feature.is_in(it)),
         Scope::Cluster => datacenter.is_wan || datacenter.servers().is_some(),
         Scope::Api => datacenter.servers().is_some_and(|it| !it.api.is_empty()),
@@ -296,11 +295,6 @@ pub fn names_for(datacenter: &Scenario) -> Vec<&'static str> {
         Scope::Wan => datacenter.is_wan,
     };
     INVARIANTS.iter().filter(|it| applies(it.scope)).map(|it| it.name).collect()
-}
-
-/// A copy of a node cannot take the sampled bytes of a large world.
-fn is_buggified(datacenter: &Scenario) -> bool {
-    (datacenter.buggify || datacenter.buggify_driver) && !datacenter.samples_bytes()
 }
 
 /// What an invariant states, in one sentence; empty for an unknown name.
@@ -382,7 +376,6 @@ impl Invariants {
                 Scope::Gossip | Scope::Pairs => true,
                 Scope::Cuts => datacenter.has_cuts(),
                 Scope::Strangers => datacenter.has_strangers(),
-                Scope::Buggified => is_buggified(datacenter),
                 _ => false,
             };
             applies.then(|| invariants::checker(name, datacenter))

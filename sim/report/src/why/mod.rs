@@ -171,7 +171,8 @@ impl<'a> Why<'a> {
         let causes: Vec<_> = answer.lines.iter().map(|it| line(it.at, &it.text)).collect();
         let mut text =
             why::layout((name(observer), name(subject)), &changes, Some(answer.explained), &causes);
-        if causes.is_empty() {
+        // The first format of flight recordings stores no verdicts, so their lack says nothing.
+        if causes.is_empty() && self.document.omitted != crate::flight::ONLY_LISTED {
             text.push_str(self.nothing(&answer));
         }
         if !self.document.omitted.is_empty() {

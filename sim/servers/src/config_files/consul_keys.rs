@@ -88,7 +88,7 @@ const MEANINGS: [(Meaning, &[&str]); 22] = [
             "disable_keyring_file",
             "flight_recorder",
             "flight_recorder_size",
-            "flight_recorder_secrets",
+            "disable_flight_recorder",
             "unix_sockets.*",
         ],
     ),

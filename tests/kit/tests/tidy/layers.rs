@@ -13,12 +13,12 @@ const ORDERS: [(&str, &str); 6] = [
     (
         "uwasa_core",
         "time,timers,rng,math,ids,idmap,config,keyring,tags,text,command,event,trace,stats,coordinate,\
-         duration,snapshot,retry,unpack,collections,paged \
+         duration,snapshot,retry,collections,paged \
          msg wire sampler note pool queue layer swim serf io node why recording sweeps internal",
     ),
     (
         "uwasa_consul_core",
-        "invariant mutant fields footprint proxy json syntax acl filter jwt entry doctor store login memo query raft replica storage \
+        "invariant mutant unpack fields footprint proxy json syntax acl filter jwt entry doctor store login memo query raft replica storage \
          local api egress http lock dns rpc server auto_encrypt agent",
     ),
     (

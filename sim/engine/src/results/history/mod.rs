@@ -12,7 +12,7 @@ pub mod locks;
 mod messages;
 mod probes;
 mod record;
-mod replayed;
+pub mod replayed;
 mod servers;
 mod spans;
 

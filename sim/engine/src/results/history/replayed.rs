@@ -1,55 +1,56 @@
 //! The history of a flight recording: one observer, and what it saw of the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
-use uwasa_core::pool::NodeId;
-use uwasa_core::recording::Replayed;
-use uwasa_core::time::Instant;
 use uwasa_core::why::View;
 
 use super::document::{Document, LISTED_FORM, view};
-use super::forms::seconds;
 
 /// Evidence that is closer than this to a verdict belongs to its chain of causes, in microseconds.
 const CHAIN_MARGIN: u64 = 10_000_000;
 
+/// One thing that a flight recording says.
+#[derive(Clone, Debug)]
+pub struct Recorded {
+    /// Microseconds since the start of the recording.
+    pub at: u64,
+    pub subject: String,
+    pub view: View,
+    /// A sentence without its first word, the name of the observer.
+    pub text: String,
+    /// It is only listed, and `view` is a claim that the observer may have ignored.
+    pub is_listed: bool,
+}
+
 impl Document {
-    /// The history of a replay. Its times count from the first checkpoint.
-    pub fn of_replay(name: &str, replayed: &Replayed) -> Self {
-        let Replayed { account, listed, listed_periods, .. } = replayed;
-        let (observer, start, end) = (account.observer(), account.start(), account.end());
-        let micros = |at: Instant| at.nanos_since(start) / 1_000;
-        let clock = |at: Instant| seconds(at.nanos_since(start));
-        let observed = account.observations(&clock).into_iter().map(|it| (it, false));
-        let mut observations: Vec<_> =
-            observed.chain(listed.iter().map(|it| (it.clone(), true))).collect();
-        observations.order_by_key(|(it, _)| it.at);
-        let mut subjects: Vec<NodeId> =
-            observations.iter().map(|(it, _)| it.subject).filter(|it| *it != observer).collect();
-        subjects.order_by_key(|id| account.name(*id));
-        let omitted = listed_periods.iter().map(|it| {
-            format!("The period from {} to {} is only listed.", clock(it.from), clock(it.until))
-        });
-        subjects.dedup();
-        subjects.insert(0, observer);
-        let index: BTreeMap<NodeId, u32> = subjects.iter().copied().zip(0..).collect_tree();
+    /// The history of a flight recording that lasts `duration` microseconds.
+    pub fn of_recording(
+        name: &str,
+        observer: &str,
+        duration: u64,
+        mut records: Vec<Recorded>,
+    ) -> Self {
+        records.order_by_key(|it| it.at);
+        let duration = duration.max(records.last().map_or(0, |it| it.at));
+        let subjects = BTreeSet::from_iter(records.iter().map(|it| &*it.subject));
+        let others = subjects.into_iter().filter(|it| *it != observer);
+        let names = Vec::from_iter([observer].into_iter().chain(others).map(str::to_owned));
+        let index: BTreeMap<String, u32> = names.iter().cloned().zip(0..).collect_tree();
         let mut document = Self {
             scenario: name.to_owned(),
-            duration: micros(end).max(1),
+            duration: duration.max(1),
             hosts: 1,
             members: 1,
-            names: subjects.iter().map(|id| account.name(*id).to_owned()).collect(),
+            names,
             forms: vec!["{node} {text}".to_owned(), LISTED_FORM.to_owned()],
-            omitted: omitted.collect::<Vec<_>>().join(" "),
-            lives: vec![(0, 0, micros(end), String::new())],
+            lives: vec![(0, 0, duration, String::new())],
             ..Self::new()
         };
-        let (mut time, mut last) = (0, BTreeMap::<NodeId, (u32, u64, View)>::new());
-        for (row, (it, is_listed)) in (0..).zip(observations) {
-            let at = micros(it.at);
-            let previous =
-                if is_listed { None } else { last.insert(it.subject, (row, at, it.view)) };
+        let (mut time, mut last) = (0, BTreeMap::<u32, (u32, u64, View)>::new());
+        for (row, it) in (0..).zip(records) {
+            let (at, subject, is_listed) = (it.at, index[&it.subject], it.is_listed);
+            let previous = if is_listed { None } else { last.insert(subject, (row, at, it.view)) };
             let cause = previous.filter(|(row, before, view)| {
                 *view != View::Alive
                     || (at - before <= CHAIN_MARGIN
@@ -59,7 +60,7 @@ impl Document {
             let rows = &mut document.rows;
             rows.at.push(at - std::mem::replace(&mut time, at));
             rows.node.push(0);
-            rows.subject.push(index[&it.subject] + 1);
+            rows.subject.push(subject + 1);
             rows.teller.push(0);
             rows.serial.push(0);
             rows.delay.push(0);

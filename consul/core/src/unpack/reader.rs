@@ -25,7 +25,7 @@ pub(super) enum Token {
 }
 
 /// The deserializer. It reads no byte beyond a value, and allocates only for bytes that have arrived.
-pub struct Reader<'a> {
+pub(crate) struct Reader<'a> {
     slice: &'a [u8],
     stream: Option<&'a mut dyn io::Read>,
     buffer: Vec<u8>,
@@ -65,7 +65,7 @@ impl Token {
 impl<'a> Reader<'a> {
     /// Reads from memory.
     #[must_use]
-    pub const fn new(slice: &'a [u8]) -> Self {
+    pub(crate) const fn new(slice: &'a [u8]) -> Self {
         Self {
             slice,
             stream: None,
@@ -77,13 +77,8 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads from a stream, which should be buffered.
-    pub fn streaming(stream: &'a mut dyn io::Read, depth_max: u16) -> Self {
+    pub(crate) fn streaming(stream: &'a mut dyn io::Read, depth_max: u16) -> Self {
         Self { stream: Some(stream), depth_left: depth_max, ..Self::new(&[]) }
-    }
-
-    /// Whether the slice has been read to its end.
-    pub(crate) const fn is_done(&self) -> bool {
-        self.slice.is_empty()
     }
 
     fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Error> {

@@ -1,4 +1,4 @@
-//! A serde deserializer for the MessagePack that `rmp_serde` writes. It is for Uwasa's crates, and no API.
+//! A serde deserializer for the MessagePack that `rmp_serde` writes.
 //!
 //! The deserializer of `rmp_serde` is generic over its input, and instantiates every method of every visitor. This one has one
 //! type for slices and streams, calls the one method that a type asks for, and leaves the parsing to non-generic code.
@@ -10,14 +10,14 @@ mod tests;
 
 use std::fmt;
 
-pub use reader::Reader;
+pub(crate) use reader::Reader;
 use serde::de::DeserializeOwned;
 
 /// Why the input is not a value of the type. It is one word, because every decoder passes it on.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 #[expect(clippy::box_collection, reason = "a thin pointer")]
-pub struct Error(Box<String>);
+pub(crate) struct Error(Box<String>);
 
 impl serde::de::Error for Error {
     #[cold]
@@ -31,6 +31,6 @@ impl serde::de::Error for Error {
 ///
 /// # Errors
 /// They are cut short, or hold another type.
-pub fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
+pub(crate) fn from_slice<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Error> {
     T::deserialize(&mut Reader::new(bytes))
 }
