@@ -13,7 +13,6 @@
 #[cfg(not(target_arch = "wasm32"))]
 pub mod cli;
 pub mod program;
-pub mod search;
 pub mod study;
 #[cfg(test)]
 mod testing;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use rayon::prelude::*;
-use uwasa_sim_commands::search::capsule::size;
-use uwasa_sim_commands::search::shrink::Limits;
-use uwasa_sim_commands::search::swarm::{Bounds, generate, generate_federation};
+use uwasa_sim_search::capsule::size;
+use uwasa_sim_search::shrink::Limits;
+use uwasa_sim_search::swarm::{Bounds, generate, generate_federation};
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::results::metrics::Route;
 use uwasa_sim_engine::run::{Options, Run, run};

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use uwasa_sim_commands::search::capsule::Capsule;
+use uwasa_sim_search::capsule::Capsule;
 use uwasa_sim_engine::results::history::Document;
 
 use crate::program::{folder, sim, text};

@@ -3,25 +3,19 @@
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
-use uwasa_sim_commands::program::Program;
-use uwasa_sim_commands::search::capsule::Capsule;
-use uwasa_sim_commands::search::shrink::{Limits, ShrinkError, shrink_until};
-use uwasa_sim_commands::search::swarm::campaign::{Campaign, Limit, Outcome};
-use uwasa_sim_commands::search::swarm::trial::{self, Trial};
-use uwasa_sim_commands::search::swarm::{Bounds, Generated};
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::shrink::{Limits, ShrinkError, shrink_until};
+use uwasa_sim_search::swarm::campaign::{Campaign, Limit, Outcome};
+use uwasa_sim_search::swarm::trial::{self, Trial};
+use uwasa_sim_search::swarm::{Bounds, Generated};
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_library::LIBRARY;
 use uwasa_sim_scenario::{ScenarioErrors, Spec};
 use uwasa_sim_servers::ServerPlugin;
 
-static PROGRAM: Program = Program {
-    commit: "unknown",
-    library: &LIBRARY,
-    plugin: Some(&ServerPlugin),
-    translator: None,
-    real: None,
-};
+const PLUGIN: Option<&dyn Plugin> = Some(&ServerPlugin);
 
 /// Reads a scenario from a file or from the library.
 pub(crate) fn load(file: &Path, sets: &[String]) -> Result<Spec, ScenarioErrors> {
@@ -56,16 +50,16 @@ pub(crate) fn start(spec: &Spec, seed: u64) -> Simulation<'_> {
 
 /// Runs a seed as the swarm does, so a panic is reported as a failure.
 pub(crate) fn trial(spec: &Spec, seed: u64) -> Trial {
-    Trial::of(spec, PROGRAM.plugin, seed, false)
+    Trial::of(spec, PLUGIN, seed, false)
 }
 
 /// Runs the text of a scenario as often as `invariant` needs it. Returns `None` if the parser refuses the text.
 pub(crate) fn run_text(text: &str, seed: u64, invariant: &str) -> Option<Trial> {
-    trial::run_text(text, PROGRAM.plugin, seed, invariant)
+    trial::run_text(text, PLUGIN, seed, invariant)
 }
 
 pub(crate) fn shrink(capsule: &Capsule, limits: Limits) -> Result<Capsule, ShrinkError> {
-    shrink_until(&PROGRAM, capsule, limits, &AtomicBool::new(false), &mut |_| ())
+    shrink_until(PLUGIN, "unknown", capsule, limits, &AtomicBool::new(false), &mut |_| ())
 }
 
 /// Runs the scenarios that `generate` draws for the seeds from 1 to `count`, and goes on after a failure.
@@ -77,5 +71,5 @@ pub(crate) fn swarm(count: u64, generate: fn(u64, &Bounds) -> Generated) -> Outc
         bounds: Bounds::default(),
     };
     let (scenario, never) = (|seed| generate(seed, &campaign.bounds), AtomicBool::new(false));
-    campaign.run_each(PROGRAM.plugin, &scenario, &never, &mut |_| ()).expect("valid scenarios").0
+    campaign.run_each(PLUGIN, &scenario, &never, &mut |_| ()).expect("valid scenarios").0
 }

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 use toml::Table;
-use uwasa_sim_commands::search::swarm::{Bounds, generate};
+use uwasa_sim_search::swarm::{Bounds, generate};
 use uwasa_sim_engine::results::metric_table::Values;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, run};

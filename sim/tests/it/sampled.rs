@@ -2,7 +2,7 @@
 
 use uwasa_core::config::Mutant;
 use uwasa_core::io::Output;
-use uwasa_sim_commands::search::swarm::{Bounds, generate};
+use uwasa_sim_search::swarm::{Bounds, generate};
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::digest::Digest;
 use uwasa_sim_engine::fact::{Fact, Moment, WorldView};

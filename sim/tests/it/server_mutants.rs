@@ -5,10 +5,10 @@ use std::path::Path;
 
 use rayon::prelude::*;
 use uwasa_consul_core::mutant::Mutant;
-use uwasa_sim_commands::search::capsule::{Capsule, size};
-use uwasa_sim_commands::search::shrink::Limits;
-use uwasa_sim_commands::search::swarm::document::Document;
-use uwasa_sim_commands::search::swarm::{Bounds, generate};
+use uwasa_sim_search::capsule::{Capsule, size};
+use uwasa_sim_search::shrink::Limits;
+use uwasa_sim_search::swarm::document::Document;
+use uwasa_sim_search::swarm::{Bounds, generate};
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_scenario::{ServerMutant, Spec};
 use uwasa_testkit::campaign;

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use uwasa_sim_commands::search::capsule::{Capsule, size};
-use uwasa_sim_commands::search::shrink::Limits;
-use uwasa_sim_commands::search::swarm::document::Document;
-use uwasa_sim_commands::search::swarm::trial::Failure;
-use uwasa_sim_commands::search::swarm::{Bounds, Generated, generate, generate_cluster};
+use uwasa_sim_search::capsule::{Capsule, size};
+use uwasa_sim_search::shrink::Limits;
+use uwasa_sim_search::swarm::document::Document;
+use uwasa_sim_search::swarm::trial::Failure;
+use uwasa_sim_search::swarm::{Bounds, Generated, generate, generate_cluster};
 use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use uwasa_sim_commands::search::capsule::Capsule;
-use uwasa_sim_commands::search::swarm::{Bounds, generate_cluster};
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::{Bounds, generate_cluster};
 use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use rayon::prelude::*;
-use uwasa_sim_commands::search::capsule::Capsule;
-use uwasa_sim_commands::search::swarm::trial::Trial;
-use uwasa_sim_commands::search::swarm::{Bounds, generate_any};
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::trial::Trial;
+use uwasa_sim_search::swarm::{Bounds, generate_any};
 use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
 

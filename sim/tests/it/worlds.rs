@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use uwasa_sim_commands::search::capsule::Capsule;
-use uwasa_sim_commands::search::swarm::Generated;
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::Generated;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_scenario::Spec;
 

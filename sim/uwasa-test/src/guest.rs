@@ -11,7 +11,7 @@ use uwasa_app::{self as app, Application, Event, Response};
 use uwasa_core::command::Command;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
-use uwasa_sim_commands::search::swarm::trial::caught;
+use uwasa_sim_search::swarm::trial::caught;
 use uwasa_sim_engine::check::PANIC;
 use uwasa_sim_engine::fact::WorldView;
 use uwasa_sim_engine::net::Power;

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use uwasa_app::Application;
 use uwasa_sim_base::counted;
-use uwasa_sim_commands::search::shrink::shrink_application;
-use uwasa_sim_commands::search::swarm::Bounds;
-use uwasa_sim_commands::search::swarm::application::ApplicationTarget;
-use uwasa_sim_commands::search::swarm::campaign::{Broken, Campaign, Limit};
-use uwasa_sim_commands::search::swarm::document::Document;
-use uwasa_sim_commands::search::swarm::trial::REPLAY;
+use uwasa_sim_search::shrink::shrink_application;
+use uwasa_sim_search::swarm::Bounds;
+use uwasa_sim_search::swarm::application::ApplicationTarget;
+use uwasa_sim_search::swarm::campaign::{Broken, Campaign, Limit};
+use uwasa_sim_search::swarm::document::Document;
+use uwasa_sim_search::swarm::trial::REPLAY;
 use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::results::{Summary, history};
 use uwasa_sim_engine::run::memory::Footprint;

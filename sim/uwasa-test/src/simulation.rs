@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use uwasa_app::{Application, Context};
 use uwasa_core::time::duration_nanos;
-use uwasa_sim_commands::search::swarm::trial::{PANIC, REPLAY};
+use uwasa_sim_search::swarm::trial::{PANIC, REPLAY};
 
 use crate::calls::{Call, Calls};
 use crate::cluster::Cluster;

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use uwasa_sim_engine::results::outcome::Outcome;
 use uwasa_sim_scenario::config_files::Configured;
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::document::Document;
+use uwasa_sim_search::swarm::trial::{Failure, Trial, run_text};
+use uwasa_sim_engine::results::{PoolSummary, Summary};
+use uwasa_sim_report::RERUN;
 
 use super::shrink;
 use crate::program::Program;
-use crate::search::capsule::Capsule;
-use crate::search::swarm::document::Document;
-use crate::search::swarm::trial::{Failure, Trial, run_text};
-use uwasa_sim_engine::results::{PoolSummary, Summary};
-use uwasa_sim_report::RERUN;
 
 /// Writes a capsule of the first violation of each invariant, and returns the files.
 pub(super) fn write(

@@ -11,9 +11,9 @@ use uwasa_core::why::View;
 use uwasa_sim_base::{counted, grouped, input};
 use uwasa_sim_engine::results::history::Document;
 use uwasa_sim_report::flight::{self, Summary};
+use uwasa_sim_search::swarm::trial::caught;
 
 use super::{Console, Exit};
-use crate::search::swarm::trial::caught;
 
 /// Most members that the terminal lists.
 const LISTED_MAX: usize = 20;

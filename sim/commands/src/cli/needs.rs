@@ -5,10 +5,10 @@
 use std::path::Path;
 
 use uwasa_sim_scenario::{FOLDER, Spec};
+use uwasa_sim_search::capsule::Capsule;
 
 use super::sweep::SweepArgs;
 use super::{Invocation, Sets, Verb};
-use crate::search::capsule::Capsule;
 use crate::study::tune::Vary;
 
 impl Invocation {

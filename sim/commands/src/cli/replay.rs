@@ -7,12 +7,12 @@ use clap::Args;
 use uwasa_sim_base::counted;
 use uwasa_sim_report::terminal;
 use uwasa_sim_scenario::{Nanos, Spec, format_duration};
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::trial::{REPLAY, Trial};
 
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, config_flags, flight};
 use crate::program::Program;
-use crate::search::capsule::Capsule;
-use crate::search::swarm::trial::{REPLAY, Trial};
 
 /// What it means that a capsule passes with another trace hash.
 const OTHER_RUN: [&str; 2] = [
@@ -213,8 +213,9 @@ fn verdicts(capsule: &Capsule, trial: &Trial) -> Vec<(&'static str, String)> {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_search::swarm::trial::{Failure, run_text};
+
     use super::*;
-    use crate::search::swarm::trial::{Failure, run_text};
 
     const SCENARIO: &str = "title = \"Two\"\nnodes = 2\nduration = \"1s\"\n";
 

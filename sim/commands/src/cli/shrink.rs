@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use uwasa_sim_base::{counted, folder, grouped};
 use uwasa_sim_scenario::{Spec, format_duration};
+use uwasa_sim_search::capsule::{Capsule, size};
+use uwasa_sim_search::shrink::{Limits, Step, shrink_until as make_smaller};
 
 use super::{Console, Exit, interrupt};
 use crate::program::Program;
-use crate::search::capsule::{Capsule, size};
-use crate::search::shrink::{Limits, Step, shrink_until as make_smaller};
 
 const LINE_PERIOD: Duration = Duration::from_secs(5);
 
@@ -119,7 +119,7 @@ pub(super) fn smaller(
     });
     let mut last = Instant::now();
     let mut latest = None;
-    let result = make_smaller(program, capsule, limits, stop, &mut |step| {
+    let result = make_smaller(program.plugin, program.commit, capsule, limits, stop, &mut |step| {
         latest = Some(step);
         if !quiet && last.elapsed() >= LINE_PERIOD {
             last = Instant::now();

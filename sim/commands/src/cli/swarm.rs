@@ -14,6 +14,11 @@ use uwasa_sim_base::{folder, grouped, nanos_text};
 use uwasa_sim_engine::run::memory::{Footprint, least_bytes};
 use uwasa_sim_report::junit::{Suite, Verdict};
 use uwasa_sim_scenario::{Nanos, parse_duration};
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::campaign::{Broken, Campaign, Limit, Outcome};
+use uwasa_sim_search::swarm::target::Target;
+use uwasa_sim_search::swarm::trial::Failure;
+use uwasa_sim_search::swarm::{Bounds, Tally, generate_any, generate_cluster, generate_federation};
 
 use super::capsules::file_name;
 use super::ci::JunitFlag;
@@ -21,11 +26,6 @@ use super::memory::{Watch, admit};
 use super::progress::time_left;
 use super::{Console, Exit, Sets, interrupt, load_one, shrink};
 use crate::program::Program;
-use crate::search::capsule::Capsule;
-use crate::search::swarm::campaign::{Broken, Campaign, Limit, Outcome};
-use crate::search::swarm::target::Target;
-use crate::search::swarm::trial::Failure;
-use crate::search::swarm::{Bounds, Tally, generate_any, generate_cluster, generate_federation};
 
 const COUNT: u64 = 200;
 const LINE_PERIOD: Duration = Duration::from_secs(5);

@@ -27,7 +27,7 @@ const ORDERS: [(&str, &str); 6] = [
          telemetry storage gossip egress rpc driver dns agent auto_encrypt backup http exec daemon cli",
     ),
     ("uwasa_sim_engine", ENGINE),
-    ("uwasa_sim_commands", "program search study cli"),
+    ("uwasa_sim_commands", "program study cli"),
     (
         "uwasa_sim_engine::net",
         "cells queue topology hazards packets presence link retransmit step backlog event fabric \

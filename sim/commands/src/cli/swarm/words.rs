@@ -5,9 +5,8 @@ use std::time::Duration;
 use uwasa_sim_base::{counted, grouped};
 use uwasa_sim_engine::check::Excuse;
 use uwasa_sim_report::invariants::off_lines;
-
-use crate::search::swarm::campaign::Outcome;
-use crate::search::swarm::{Tally, Verdicts};
+use uwasa_sim_search::swarm::campaign::Outcome;
+use uwasa_sim_search::swarm::{Tally, Verdicts};
 
 /// `rate` is the wall time, and the scenarios per minute.
 pub(super) fn summary(

@@ -4,10 +4,10 @@ use toml::Value;
 use uwasa_sim_scenario::Nanos;
 
 use super::{Size, sides};
-use crate::search::swarm::clients::SERVICE;
-use crate::search::swarm::document::{span, table, texts, whole};
-use crate::search::swarm::draft::{Draft, name};
-use crate::search::swarm::draw::{Dice, Draws, MILLISECOND, SECOND};
+use crate::swarm::clients::SERVICE;
+use crate::swarm::document::{span, table, texts, whole};
+use crate::swarm::draft::{Draft, name};
+use crate::swarm::draw::{Dice, Draws, MILLISECOND, SECOND};
 
 /// Stream of the first kind. A new kind goes to the end.
 const FIRST_KIND: u64 = 5_100;

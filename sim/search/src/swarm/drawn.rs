@@ -10,11 +10,11 @@ use super::{Bounds, generate_any, generate_federation};
 /// The pages whose tables list the keys of scenarios. They have the commands of both agents, and the settings of `consul` that
 /// a simulation can tell apart.
 const PAGES: [&str; 5] = [
-    include_str!("../../../../../docs/sim/scenario-file.md"),
-    include_str!("../../../../../docs/sim/clusters.md"),
-    include_str!("../../../../../docs/sim/acls.md"),
-    include_str!("../../../../../docs/sim/federation.md"),
-    include_str!("../../../../../docs/sim/api-clients.md"),
+    include_str!("../../../../docs/sim/scenario-file.md"),
+    include_str!("../../../../docs/sim/clusters.md"),
+    include_str!("../../../../docs/sim/acls.md"),
+    include_str!("../../../../docs/sim/federation.md"),
+    include_str!("../../../../docs/sim/api-clients.md"),
 ];
 
 const NOT_DRAWN: [(&str, &[&str]); 9] = [

@@ -3,7 +3,7 @@
 use toml::Value;
 
 use super::Search;
-use crate::search::swarm::document::Document;
+use crate::swarm::document::Document;
 
 /// Keys of a datacenter or of `wan` that are tried without.
 const OPTIONAL: [&str; 7] = ["network", "link", "regions", "node", "start", "agent", "config"];

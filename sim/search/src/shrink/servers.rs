@@ -3,7 +3,7 @@
 use toml::Value;
 
 use super::{Search, nodes};
-use crate::search::swarm::document::Document;
+use crate::swarm::document::Document;
 
 /// Most servers of a small scenario: with fewer there is no majority that somebody can be missing from.
 const SMALL: i64 = 3;
@@ -33,7 +33,7 @@ fn candidates(document: &Document) -> Vec<Document> {
     let mut candidates = Vec::new();
     for fewer in 1..count {
         let as_clients = with_count(document.clone(), fewer);
-        if crate::search::capsule::size(&as_clients.render()).is_some() {
+        if crate::capsule::size(&as_clients.render()).is_some() {
             candidates.push(as_clients);
         } else if let Some(listed) = &listed {
             let gone = &nodes::names(listed)[fewer..count];

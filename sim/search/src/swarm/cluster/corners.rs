@@ -6,10 +6,10 @@ use uwasa_sim_scenario::Nanos;
 use super::hazards::{all_servers, burst};
 use super::incidents::{AFTERMATH, Incident, SERVERS, cast};
 use super::{FREQUENT_SNAPSHOTS, Size, sides};
-use crate::search::swarm::acl::RACES;
-use crate::search::swarm::document::{span, whole};
-use crate::search::swarm::draft::{Draft, name};
-use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
+use crate::swarm::acl::RACES;
+use crate::swarm::document::{span, whole};
+use crate::swarm::draft::{Draft, name};
+use crate::swarm::draw::{Dice, MILLISECOND, SECOND};
 
 /// With their weights. Races are won only now and then, so they come more often.
 pub(super) const ALL: [(u64, Incident); 7] = [

@@ -10,10 +10,10 @@ use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Spec, WorkKind};
 
 use super::{Best, Limits, Search, actions, nodes, time};
-use crate::search::swarm::application::ApplicationTarget;
-use crate::search::swarm::campaign::Broken;
-use crate::search::swarm::document::{Document, span};
-use crate::search::swarm::trial::{PANIC, Trial};
+use crate::swarm::application::ApplicationTarget;
+use crate::swarm::campaign::Broken;
+use crate::swarm::document::{Document, span};
+use crate::swarm::trial::{PANIC, Trial};
 
 /// For gossip to agree after the last fault.
 const SETTLE: Nanos = 120 * SECOND;

@@ -3,7 +3,7 @@
 use toml::Table;
 
 use super::Search;
-use crate::search::swarm::document::Document;
+use crate::swarm::document::Document;
 
 /// Blocks that are actions, with what makes a block one; the others describe what is there.
 const ACTIONS: [(&str, &[&str]); 5] = [

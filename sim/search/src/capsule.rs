@@ -8,8 +8,8 @@ use toml::Value;
 use uwasa_sim_base::input::other_version;
 use uwasa_sim_scenario::{Nanos, Spec, format_duration};
 
-use crate::search::swarm::document::Document;
-use crate::search::swarm::trial::Failure;
+use crate::swarm::document::Document;
+use crate::swarm::trial::Failure;
 
 /// Version of the format. Format 1 has the same keys, but its scenario was written under other defaults.
 const FORMAT: u32 = 2;

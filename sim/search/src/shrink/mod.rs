@@ -20,10 +20,9 @@ use uwasa_sim_base::parallel;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_scenario::Nanos;
 
-use crate::program::Program;
-use crate::search::capsule::{Capsule, size};
-use crate::search::swarm::document::Document;
-use crate::search::swarm::trial::{Trial, run_text};
+use crate::capsule::{Capsule, size};
+use crate::swarm::document::Document;
+use crate::swarm::trial::{Trial, run_text};
 
 pub use application::shrink_application;
 
@@ -106,13 +105,13 @@ struct Search<'a> {
 /// # Errors
 /// [`ShrinkError`] if there is nothing to start from.
 pub fn shrink_until(
-    program: &Program,
+    plugin: Option<&dyn Plugin>,
+    commit: &str,
     capsule: &Capsule,
     limits: Limits,
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Step),
 ) -> Result<Capsule, ShrinkError> {
-    let plugin = program.plugin;
     let document = Document::parse(&capsule.scenario).map_err(ShrinkError::Scenario)?;
     let invariant = capsule.invariant.as_str();
     let broken = |text: &str| {
@@ -141,7 +140,7 @@ pub fn shrink_until(
     }
     let Best { document, seed, trial } = search.best;
     let failure = trial.failure(invariant).ok_or_else(holds)?;
-    Ok(Capsule::new(&document.render(), seed, trial.hash(), failure, program.commit))
+    Ok(Capsule::new(&document.render(), seed, trial.hash(), failure, commit))
 }
 
 impl Search<'_> {

@@ -5,9 +5,9 @@ use uwasa_sim_scenario::Nanos;
 
 use super::incidents::{SERVERS, cast};
 use super::{Size, sides};
-use crate::search::swarm::document::{span, texts, whole};
-use crate::search::swarm::draft::{Draft, name};
-use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
+use crate::swarm::document::{span, texts, whole};
+use crate::swarm::draft::{Draft, name};
+use crate::swarm::draw::{Dice, MILLISECOND, SECOND};
 
 /// Moved servers mostly have a leader by then. If they have none, the simulator starts their originals later.
 const MOVE: Nanos = 35 * SECOND;

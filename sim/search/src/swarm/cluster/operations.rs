@@ -7,9 +7,9 @@ use uwasa_sim_scenario::Nanos;
 use super::Size;
 use super::hazards::burst;
 use super::incidents::{Incident, SERVERS, cast};
-use crate::search::swarm::document::{span, table, texts, whole};
-use crate::search::swarm::draft::{Draft, name};
-use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
+use crate::swarm::document::{span, table, texts, whole};
+use crate::swarm::draft::{Draft, name};
+use crate::swarm::draw::{Dice, MILLISECOND, SECOND};
 
 pub(super) const SEQUENCE: Incident = Incident::new(super::OPERATIONS_LABEL, SERVERS, sequence);
 /// The label of a draft that rolls all servers back.

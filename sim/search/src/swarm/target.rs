@@ -54,7 +54,7 @@ impl Target {
         Ok(Self { document, spec })
     }
 
-    pub(crate) const fn spec(&self) -> &Spec {
+    pub const fn spec(&self) -> &Spec {
         &self.spec
     }
 
@@ -228,14 +228,18 @@ fn rename(value: &mut Value, new: &dyn Fn(&str) -> Option<String>) {
 mod tests {
     use std::path::Path;
 
+    use uwasa_sim_library::LIBRARY;
+    use uwasa_sim_scenario::config_files::ConfigFiles;
+
     use super::*;
+
+    const FILES: ConfigFiles = ConfigFiles { library: &LIBRARY, translator: None, sources: Vec::new() };
 
     #[test]
     fn the_key_for_the_removed_faults_does_not_change_the_drawn_ones() {
         let drawn = |key: &str| {
             let text = format!("title = 't'\nduration = '30s'\nnodes = 5\nservers = 3\n{key}");
-            let files = crate::testing::PROGRAM.config_files();
-            let configured = files.parse(&text, Path::new("t.toml"), &[]).unwrap();
+            let configured = FILES.parse(&text, Path::new("t.toml"), &[]).unwrap();
             Target::new(&configured).unwrap().generate(1).document.render()
         };
         assert_eq!(drawn("draw_per_seed = true"), drawn(""));
@@ -259,8 +263,7 @@ mod tests {
         ] {
             let (text, file) =
                 (format!("title = 't'\nduration = '30s'\n{text}"), Path::new("t.toml"));
-            let files = crate::testing::PROGRAM.config_files();
-            let target = Target::new(&files.parse(&text, file, &[]).unwrap()).unwrap();
+            let target = Target::new(&FILES.parse(&text, file, &[]).unwrap()).unwrap();
             let kept = |spec: &Spec| -> Vec<_> {
                 spec.pools()
                     .map(|it| format!("{:?} {:?} {:?}", it.members(), it.config, it.network))

@@ -5,7 +5,7 @@ use uwasa_sim_scenario::Nanos;
 
 use super::Search;
 use super::time::{block_end, later, time};
-use crate::search::swarm::document::{Document, span};
+use crate::swarm::document::{Document, span};
 
 const SECOND: Nanos = 1_000_000_000;
 /// How much longer than the two of them one fault may have to last.

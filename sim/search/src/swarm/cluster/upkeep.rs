@@ -6,9 +6,9 @@ use uwasa_sim_scenario::Nanos;
 use super::Size;
 use super::faults::{Kind, reserve, window};
 use super::hazards::all_servers;
-use crate::search::swarm::document::span;
-use crate::search::swarm::draft::{Draft, name};
-use crate::search::swarm::draw::{Dice, SECOND};
+use crate::swarm::document::span;
+use crate::swarm::draft::{Draft, name};
+use crate::swarm::draw::{Dice, SECOND};
 
 pub(super) const KINDS: [Kind; 8] = [
     ("work dead peer removed", 6, 1, |dice, size, draft| remove_peer(true, dice, size, draft)),

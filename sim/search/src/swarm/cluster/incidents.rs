@@ -6,9 +6,9 @@ use uwasa_sim_scenario::Nanos;
 
 use super::hazards::{all_servers, burst};
 use super::{Size, sides};
-use crate::search::swarm::document::{span, texts};
-use crate::search::swarm::draft::{Draft, name};
-use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
+use crate::swarm::document::{span, texts};
+use crate::swarm::draft::{Draft, name};
+use crate::swarm::draw::{Dice, MILLISECOND, SECOND};
 
 pub(super) const SERVERS: usize = 3;
 const RACK: usize = 4;

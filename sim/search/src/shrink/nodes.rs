@@ -8,7 +8,7 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_scenario::{Scenario, Spec};
 
 use super::Search;
-use crate::search::swarm::document::{Document, texts};
+use crate::swarm::document::{Document, texts};
 
 /// Keys whose texts are no names of nodes, whatever they say.
 const NOT_NODES: [&str; 34] = [

@@ -3,7 +3,7 @@
 use toml::{Table, Value};
 
 use super::Search;
-use crate::search::swarm::document::Document;
+use crate::swarm::document::Document;
 
 /// Keys that stay: without them it is another question, or none.
 const KEPT: [&str; 10] = [

@@ -6,7 +6,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_sim_scenario::{Nanos, parse_duration};
 
 use super::Search;
-use crate::search::swarm::document::{Document, span};
+use crate::swarm::document::{Document, span};
 
 const SECOND: Nanos = 1_000_000_000;
 

@@ -5,9 +5,9 @@ use uwasa_sim_scenario::{Nanos, Trigger};
 
 use super::faults::{Kind, damage, role, window};
 use super::{Size, sides};
-use crate::search::swarm::document::{share, span, table, texts, whole};
-use crate::search::swarm::draft::{Draft, name};
-use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
+use crate::swarm::document::{share, span, table, texts, whole};
+use crate::swarm::draft::{Draft, name};
+use crate::swarm::draw::{Dice, MILLISECOND, SECOND};
 
 pub(super) const KINDS: [Kind; 10] = [
     ("fault Raft messages late", 15, 1, late_messages),

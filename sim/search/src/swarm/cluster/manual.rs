@@ -6,10 +6,10 @@ use super::faults::LONG_CUT;
 use super::hazards::burst;
 use super::incidents::{AFTERMATH, Incident, SERVERS, cast};
 use super::{OPERATIONS_LABEL, Size, sides};
-use crate::search::swarm::document::{table, texts, whole};
-use crate::search::swarm::draft::{Draft, name};
-use crate::search::swarm::draw::{Dice, MILLISECOND, SECOND};
-use crate::search::swarm::views::OUTAGE;
+use crate::swarm::document::{table, texts, whole};
+use crate::swarm::draft::{Draft, name};
+use crate::swarm::draw::{Dice, MILLISECOND, SECOND};
+use crate::swarm::views::OUTAGE;
 
 pub(super) const TWO_RECOVERIES: &str = "procedure: a second server recovers";
 
@@ -159,7 +159,7 @@ fn cut_under_clients(at: Nanos, dice: &mut Dice, _: Size, draft: &mut Draft) -> 
 mod tests {
     use std::collections::BTreeMap;
 
-    use crate::search::swarm::{Bounds, generate_cluster};
+    use crate::swarm::{Bounds, generate_cluster};
 
     /// For each procedure of operations.md and outage-recovery.md, the label of a scenario that follows it, and of one that does not.
     const PROCEDURES: [[&str; 2]; 16] = [
