@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use uwasa_sim_commands::cli::console::Console;
 use uwasa_sim_commands::cli::play::PlayArgs;
 use uwasa_sim_commands::cli::{Exit, Invocation};
+use uwasa_sim_lab::cli::LAB;
 use uwasa_sim_play::Player;
 use uwasa_sim_play::server::{Server, load};
 use uwasa_sim_servers::ServerPlugin;
@@ -13,7 +14,7 @@ use crate::whole::WHOLE;
 
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
-    Invocation::parse(&WHOLE).map_or_else(|code| code, |it| it.run(Some(play)))
+    Invocation::parse(&WHOLE).map_or_else(|code| code, |it| it.run(Some(play), Some(&LAB)))
 }
 
 fn play(args: &PlayArgs, console: &mut Console) -> Exit {

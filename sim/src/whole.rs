@@ -1,7 +1,8 @@
-//! The whole simulator: the commands with the servers plugged in.
+//! The whole simulator: the commands with the servers and the model of gossip plugged in.
 
 use uwasa_sim_commands::program::Program;
 use uwasa_sim_library::LIBRARY;
+use uwasa_sim_model::WithModel;
 use uwasa_sim_real::Runner;
 use uwasa_sim_servers::{AgentFiles, ServerPlugin};
 
@@ -25,6 +26,7 @@ pub(crate) static WHOLE: Program = Program {
     commit: COMMIT,
     library: &LIBRARY,
     plugin: Some(&ServerPlugin),
+    with_model: Some(&WithModel(&ServerPlugin)),
     translator: Some(&AgentFiles),
     real: Some(&Runner(&ServerPlugin)),
 };

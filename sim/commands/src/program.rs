@@ -13,6 +13,8 @@ pub struct Program {
     pub library: &'static Library,
     /// The servers; `None`: it runs only gossip.
     pub plugin: Option<&'static dyn Plugin>,
+    /// The servers with the model of gossip, for the swarm, capsules and `--model`; it comes with the lab.
+    pub with_model: Option<&'static dyn Plugin>,
     /// For `--config-file`; it comes with the servers.
     pub translator: Option<&'static dyn Translator>,
     /// For `--real`; it comes with the servers.
@@ -20,6 +22,11 @@ pub struct Program {
 }
 
 impl Program {
+    /// The plugin of a command that has the flag `--model`.
+    pub(crate) const fn plugin_for(&self, wants_model: bool) -> Option<&'static dyn Plugin> {
+        if wants_model { self.with_model } else { self.plugin }
+    }
+
     /// The loader of scenarios, without any configuration file yet.
     pub const fn config_files(&self) -> ConfigFiles {
         ConfigFiles { library: self.library, translator: self.translator, sources: Vec::new() }

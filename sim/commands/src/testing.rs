@@ -9,6 +9,7 @@ pub(crate) static PROGRAM: Program = Program {
     commit: "unknown",
     library: &LIBRARY,
     plugin: Some(&ServerPlugin),
+    with_model: None,
     translator: Some(&AgentFiles),
     real: None,
 };

@@ -97,9 +97,9 @@ pub enum Io<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Driver {
     /// It takes notes and application messages.
-    pub(crate) listens: bool,
+    pub listens: bool,
     /// The agent has `-replay`.
-    pub(crate) replays: bool,
+    pub replays: bool,
 }
 
 impl Driver {
@@ -130,11 +130,11 @@ pub enum Call<'a> {
 /// A decision of a `serf` agent about its seeds, and what it was made from.
 #[derive(Clone, Copy, Debug)]
 pub struct JoinStep {
-    pub(crate) now: Nanos,
-    pub(crate) interval: Nanos,
-    pub(crate) is_alone: bool,
-    pub(crate) is_answered: bool,
-    pub(crate) step: Step,
+    pub now: Nanos,
+    pub interval: Nanos,
+    pub is_alone: bool,
+    pub is_answered: bool,
+    pub step: Step,
 }
 
 /// A payload that a host hands to the network.

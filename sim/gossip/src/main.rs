@@ -1,6 +1,6 @@
-//! What `cargo sim` starts: the simulator without servers, which compiles in less than half the time.
+//! What `cargo sim` starts: the simulator without the servers and the lab, which compiles in less than half the time.
 //!
-//! A command that needs servers goes to the whole `sim`, through Cargo. So this program is never installed.
+//! A command that needs either goes to the whole `sim`, through Cargo. So this program is never installed.
 
 use std::env;
 use std::process::{Command, ExitCode};
@@ -13,6 +13,7 @@ static GOSSIP: Program = Program {
     commit: uwasa_commit::commit!(),
     library: &LIBRARY,
     plugin: None,
+    with_model: None,
     translator: None,
     real: None,
 };
@@ -22,8 +23,8 @@ const OF_PACKAGE: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
 
 fn main() -> ExitCode {
     match Invocation::parse(&GOSSIP) {
-        Ok(invocation) if invocation.needs_servers() => hand_over(),
-        Ok(invocation) => invocation.run(None),
+        Ok(invocation) if invocation.needs_whole_program() => hand_over(),
+        Ok(invocation) => invocation.run(None, None),
         Err(code) => code,
     }
 }
@@ -32,11 +33,13 @@ fn hand_over() -> ExitCode {
     let (Some(cargo), Some(package)) = (env::var_os("CARGO"), env::var_os("CARGO_MANIFEST_DIR"))
     else {
         eprintln!(
-            "this command needs the servers, which sim-gossip lacks: run it with `cargo sim`, or with the program `sim`"
+            "this command needs the servers or the lab, which sim-gossip lacks: run it with `cargo sim`, or with the program `sim`"
         );
         return ExitCode::from(Exit::Input as u8);
     };
-    eprintln!("This command needs the servers. They are compiled once, which takes some minutes.");
+    eprintln!(
+        "This command needs the servers or the lab. They are compiled once, which takes some minutes."
+    );
     let mut command = Command::new(&cargo);
     command.args(["run", "--release", "--bin", "sim", "--manifest-path"]);
     // The workspace's manifest, with which the features of the dependencies stay the same.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 const GOSSIP: &str = "title = 't'\nnodes = 4\nseeds = 1\nduration = '3s'\n";
-const NOTICE: &str = "This command needs the servers.";
+const NOTICE: &str = "This command needs the servers or the lab.";
 /// The exit status of the script that stands in for Cargo.
 const OF_CARGO: i32 = 42;
 
@@ -31,7 +31,6 @@ fn folder(test: &str, script: &str) -> PathBuf {
         ("g.toml", GOSSIP),
         ("s.toml", &servers),
         ("g.capsule.toml", &capsule(GOSSIP)),
-        ("s.capsule.toml", &capsule(&servers)),
     ] {
         fs::write(dir.join(name), text).expect("a file");
     }
@@ -52,25 +51,23 @@ fn sim(dir: &Path, words: &str) -> (Output, String) {
 }
 
 #[test]
-fn commands_without_servers_stay() {
+fn commands_without_servers_or_the_lab_stay() {
     let dir = folder("stay", "exit 42");
     for (words, code) in [
         ("run g.toml", 0),
         ("why reports/g host1 host2", 0),
         ("why g.toml host1 host2", 0),
         ("replay g.toml --seed 1", 0),
-        ("replay g.capsule.toml", 0),
-        ("shrink g.capsule.toml", 1),
-        ("swarm g.toml --count 2", 0),
         ("sweep g.toml --grid nodes=3,4 --out sweep", 0),
         ("compare g.toml --set-b nodes=5", 0),
         ("tune g.toml --set expect=[]", 2),
         ("validate s.toml three-servers", 0),
-        ("audit why --count 1", 0),
         ("list", 0),
         ("run missing.toml", 2),
         ("run s.toml --set nodes=-1", 2),
         ("play --help", 0),
+        ("papers --help", 0),
+        ("audit rules --help", 0),
     ] {
         let (output, errors) = sim(&dir, words);
         assert_eq!(output.status.code(), Some(code), "{words}: {errors}");
@@ -78,7 +75,7 @@ fn commands_without_servers_stay() {
 }
 
 #[test]
-fn commands_with_servers_are_handed_over_before_any_output() {
+fn commands_with_servers_or_the_lab_are_handed_over_before_any_output() {
     let dir = folder("go", "exit 42");
     for words in [
         "run three-servers",
@@ -88,11 +85,13 @@ fn commands_with_servers_are_handed_over_before_any_output() {
         "validate g.toml --config-dir .",
         "why s.toml --leader",
         "replay s.toml --seed 1",
-        "replay s.capsule.toml",
-        "shrink s.capsule.toml",
+        "run g.toml --model",
+        "replay g.toml --seed 1 --model",
+        "replay g.capsule.toml",
+        "shrink g.capsule.toml",
         "swarm --count 1",
-        "swarm s.toml",
-        "overlay s.toml --measured m.jsonl",
+        "swarm g.toml",
+        "overlay g.toml --measured m.jsonl",
         "sweep s.toml --out sweep",
         "sweep g.toml --grid servers=1,3 --out sweep",
         "compare g.toml s.toml",
@@ -100,8 +99,8 @@ fn commands_with_servers_are_handed_over_before_any_output() {
         "compare g.toml --config-b agent.json",
         "tune s.toml",
         "tune g.toml --config-file agent.json",
-        "audit why --count 1 --set servers=3",
-        "audit doctor --count 1",
+        "audit why --count 1",
+        "papers --quick",
         "run /dev/stdin",
         "play",
     ] {
@@ -110,7 +109,7 @@ fn commands_with_servers_are_handed_over_before_any_output() {
         assert!(errors.starts_with(NOTICE) && errors.lines().count() == 1, "{words}: {errors}");
         assert!(output.stdout.is_empty(), "{words}");
     }
-    assert_eq!(fs::read_dir(&dir).expect("the directory").count(), 5, "nothing is written");
+    assert_eq!(fs::read_dir(&dir).expect("the directory").count(), 4, "nothing is written");
 }
 
 #[test]

@@ -46,6 +46,13 @@ impl Command {
         self
     }
 
+    /// A flag without a value, if it is on.
+    #[must_use]
+    pub fn switch(mut self, name: &str, is_on: bool) -> Self {
+        self.words.extend(is_on.then(|| name.into()));
+        self
+    }
+
     /// The flag `name` for each change of a scenario.
     #[must_use]
     pub fn sets(mut self, name: &str, source: Source<'_>) -> Self {

@@ -23,6 +23,8 @@ pub enum Scope {
     Strangers,
     /// With `buggify` or `buggify_driver`.
     Buggified,
+    /// In every gossip pool, if the run has the model of gossip. `sim run` has it only with `--model`.
+    Model,
     /// With servers.
     Cluster,
     /// With clients that use the whole API.
@@ -63,6 +65,9 @@ impl Feature {
         }
     }
 }
+
+/// The invariant that the model of gossip checks.
+pub const MODEL: &str = "protocol";
 
 /// In the order of verdicts: gossip, clusters, WAN.
 pub const INVARIANTS: &[Definition] = &[
@@ -172,9 +177,9 @@ pub const INVARIANTS: &[Definition] = &[
         scope: Scope::Buggified,
     },
     Definition {
-        name: "protocol",
+        name: MODEL,
         statement: "After each input, a node has the state and has sent what a model of the protocol predicts.",
-        scope: Scope::Gossip,
+        scope: Scope::Model,
     },
     Definition {
         name: "one_leader",

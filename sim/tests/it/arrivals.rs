@@ -2,15 +2,15 @@
 
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::results::metrics::SeedResult;
-use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_engine::run::run;
 use uwasa_sim_scenario::Spec;
-use uwasa_sim_servers::ServerPlugin;
+
+use crate::harness::options;
 
 const HEAD: &str = "title = 't'\nnodes = 8\nduration = '90s'\n";
 
 fn go(rest: &str) -> SeedResult {
-    let options = Options { plugin: Some(&ServerPlugin), ..Options::default() };
-    let run = run(&Spec::of(&format!("{HEAD}{rest}")), 1, &options).into_root();
+    let run = run(&Spec::of(&format!("{HEAD}{rest}")), 1, &options()).into_root();
     assert!(run.invariants.iter().all(|it| it.standing != Standing::Fail), "{rest}");
     run
 }

@@ -8,11 +8,12 @@ use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::fact::operation::{Act, End, Operation};
 use uwasa_sim_engine::fact::{Fact, Moment, ServerFact, WorldView};
 use uwasa_sim_engine::observer::Observer;
-use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_engine::run::Simulation;
 use uwasa_sim_real::history::{ABSENT, Action, Call, Kept, Outcome, check};
 use uwasa_sim_scenario::Spec;
-use uwasa_sim_servers::ServerPlugin;
 use uwasa_testkit::campaign;
+
+use crate::harness::options;
 
 const SEEDS: u64 = 10;
 
@@ -120,9 +121,8 @@ fn is_linearizable(servers: &str, faults: &str, seed: u64) -> bool {
         "title = 't'\nnodes = 3\nduration = '9s'\nservers = {{ count = 3{servers} }}\nfault = [{faults}]\n{WORK}"
     );
     let (spec, (sender, facts)) = (Spec::of(&text), channel());
-    let options = Options { plugin: Some(&ServerPlugin), ..Options::default() };
     let run =
-        Simulation::observed(&spec, seed, &options, Some(Box::new(Recorder(sender)))).finish();
+        Simulation::observed(&spec, seed, &options(), Some(Box::new(Recorder(sender)))).finish();
     // Each checker divides its findings differently between the two invariants, so only their conjunction can be compared.
     let own = run
         .root()

@@ -65,6 +65,55 @@ fn a_snapshot_is_blessed_matched_and_told_apart() {
 }
 
 #[test]
+fn a_snapshot_matches_with_and_without_the_model() {
+    let dir = &folder("ci-snapshot-model");
+    let run = "run a.toml --no-report --quiet --snapshot a.snap";
+    // The model cannot follow a node whose table is that small.
+    for (key, line) in
+        [("config.members_max = 99", "exercised"), ("unchecked = ['protocol']", "checked")]
+    {
+        write(dir, "a.toml", &format!("{key}\n{GOSSIP}"));
+        ends(0, dir, &format!("{run} --model --bless"));
+        let kept = read(dir, "a.snap");
+        let listed = format!("  invariants not {line}: ");
+        assert!(
+            kept.lines().any(|it| it.starts_with(&listed) && it.ends_with("protocol")),
+            "{kept}"
+        );
+        assert_eq!(ends(0, dir, run), "");
+    }
+}
+
+#[test]
+fn the_model_runs_on_request_in_capsules_and_in_the_swarm() {
+    let dir = &folder("ci-model");
+    write(dir, "a.toml", &format!("config.mutant = 'event_forwarded_changed'\n{GOSSIP}"));
+    let run = |flags: &[&str]| {
+        let output = json(&sim(dir, &[&["run", "a.toml", "--json"], flags].concat()));
+        output["runs"][0].clone()
+    };
+    let (plain, modelled) = (run(&[]), run(&["--model"]));
+    assert_eq!(plain["trace_hashes"], modelled["trace_hashes"]);
+    assert!(!plain.to_string().contains("protocol"), "no verdict without evidence: {plain}");
+    let verdicts = modelled["invariants"].as_array().expect("a list");
+    assert!(verdicts.iter().any(|it| it["name"] == "protocol" && it["fail"] != 0), "{modelled}");
+
+    let replay = modelled["replay"].as_str().and_then(|it| it.strip_prefix("sim "));
+    let capsule = plain["capsules"][0].as_str().expect("a capsule");
+    for command in [
+        replay.expect("a command"),
+        &format!("replay {capsule}"),
+        "swarm a.toml --count 1 --no-shrink",
+    ] {
+        let said = ends(1, dir, command);
+        assert!(
+            said.contains("protocol") && !said.contains("the runs differ"),
+            "{command}: {said}"
+        );
+    }
+}
+
+#[test]
 fn a_snapshot_that_differs_names_the_changed_settings_before_the_figures() {
     let dir = &folder("ci-settings");
     write(dir, "a.toml", GOSSIP);

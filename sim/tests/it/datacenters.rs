@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use rayon::prelude::*;
-use uwasa_sim_search::capsule::size;
-use uwasa_sim_search::shrink::Limits;
-use uwasa_sim_search::swarm::{Bounds, generate, generate_federation};
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::results::metrics::Route;
 use uwasa_sim_engine::run::{Options, Run, run};
+use uwasa_sim_lab::generate::{generate, generate_federation};
 use uwasa_sim_scenario::{Nanos, Spec};
+use uwasa_sim_search::capsule::size;
+use uwasa_sim_search::shrink::Limits;
+use uwasa_sim_search::swarm::Bounds;
 use uwasa_testkit::campaign;
 
 use crate::harness::{options, run_text, shrink, trial};

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use uwasa_sim_engine::results::Summary;
 use uwasa_sim_engine::results::outcome::Timing;
-use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_engine::run::run;
 use uwasa_sim_report::snapshot::difference;
 use uwasa_sim_report::terminal::{self, Style};
 use uwasa_sim_scenario::Spec;
 
+use crate::harness::options;
 use crate::program::{folder, sim, text};
 
 const HALVES: &str = "partition = [0.5, 0.5]";
@@ -20,7 +21,7 @@ const EVENTS: &str =
 /// The summary of ten nodes.
 fn shown(seconds: u64, seeds: u64, rest: &str) -> String {
     let spec = Spec::of(&format!("title = 't'\nnodes = 10\nduration = '{seconds}s'\n{rest}"));
-    let runs = (1..=seeds).map(|seed| run(&spec, seed, &Options::default())).collect();
+    let runs = (1..=seeds).map(|seed| run(&spec, seed, &options())).collect();
     let summary = Summary::new(&spec, runs, &Timing::new(Duration::from_secs(1), 1, 1, 1));
     Style::Piped.text(terminal::of_run(&summary, 100))
 }

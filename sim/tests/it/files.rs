@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use uwasa_sim_search::capsule::Capsule;
 use uwasa_sim_engine::results::history::Document;
+use uwasa_sim_search::capsule::Capsule;
 
 use crate::program::{folder, sim, text};
 

@@ -1,21 +1,22 @@
-//! Runs scenarios in this process, with the servers plugged in as in the program `sim`.
+//! Runs scenarios in this process, with the servers and the model of gossip plugged in, as `sim swarm` has them.
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_library::LIBRARY;
+use uwasa_sim_model::WithModel;
+use uwasa_sim_scenario::{ScenarioErrors, Spec};
 use uwasa_sim_search::capsule::Capsule;
 use uwasa_sim_search::shrink::{Limits, ShrinkError, shrink_until};
 use uwasa_sim_search::swarm::campaign::{Campaign, Limit, Outcome};
 use uwasa_sim_search::swarm::trial::{self, Trial};
 use uwasa_sim_search::swarm::{Bounds, Generated};
-use uwasa_sim_engine::results::metrics::SeedResult;
-use uwasa_sim_engine::run::{Options, Simulation};
-use uwasa_sim_library::LIBRARY;
-use uwasa_sim_scenario::{ScenarioErrors, Spec};
 use uwasa_sim_servers::ServerPlugin;
 
-const PLUGIN: Option<&dyn Plugin> = Some(&ServerPlugin);
+pub(crate) const PLUGIN: Option<&dyn Plugin> = Some(&WithModel(&ServerPlugin));
 
 /// Reads a scenario from a file or from the library.
 pub(crate) fn load(file: &Path, sets: &[String]) -> Result<Spec, ScenarioErrors> {
@@ -24,7 +25,7 @@ pub(crate) fn load(file: &Path, sets: &[String]) -> Result<Spec, ScenarioErrors>
 
 /// The options of a run with servers and with all invariant checkers.
 pub(crate) fn options<'a>() -> Options<'a> {
-    Options { plugin: Some(&ServerPlugin), ..Options::default() }
+    Options { plugin: PLUGIN, ..Options::default() }
 }
 
 /// Runs a seed to its end, and returns what the root pool has measured.

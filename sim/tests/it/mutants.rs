@@ -6,13 +6,14 @@ use std::path::Path;
 use rayon::prelude::*;
 use toml::Value;
 use uwasa_core::config::Mutant;
-use uwasa_sim_search::capsule::{Capsule, size};
-use uwasa_sim_search::shrink::Limits;
-use uwasa_sim_search::swarm::document::Document;
-use uwasa_sim_search::swarm::{Bounds, generate};
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_lab::generate::generate;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_search::capsule::{Capsule, size};
+use uwasa_sim_search::shrink::Limits;
+use uwasa_sim_search::swarm::Bounds;
+use uwasa_sim_search::swarm::document::Document;
 use uwasa_testkit::campaign;
 
 use crate::harness::{load, run, run_text, shrink};

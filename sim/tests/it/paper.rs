@@ -23,6 +23,8 @@ use uwasa_sim_engine::run::runner::{Progress, run_seeds};
 use uwasa_sim_scenario::Spec;
 use uwasa_testkit::campaign;
 
+use crate::harness::PLUGIN;
+
 /// Worlds at once; the test harness runs the tests themselves side by side.
 const JOBS: usize = 2;
 /// Seconds from one event to the next: the first is over, queues included.
@@ -57,7 +59,7 @@ fn run(text: &str, seeds: usize) -> Vec<SeedResult> {
         panic!("the scenario is refused:\n{}", errors.messages.join("\n"));
     });
     let seeds: Vec<_> = (1..).take(seeds).collect();
-    let runs = run_seeds(&scenario, None, &seeds, JOBS, None, &Progress::default());
+    let runs = run_seeds(&scenario, PLUGIN, &seeds, JOBS, None, &Progress::default());
     runs.expect("every seed runs").into_iter().map(|run| run.into_root()).collect()
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
-use uwasa_sim_commands::study::papers::{Effort, Paper, Reproduced, reproduce_until};
+use uwasa_sim_lab::papers::{Effort, Paper, Reproduced, reproduce_until};
 use uwasa_sim_library::LIBRARY;
 
 fn folder(name: &str) -> PathBuf {

@@ -3,11 +3,12 @@
 
 use serde_json::Value;
 use toml::Table;
-use uwasa_sim_search::swarm::{Bounds, generate};
 use uwasa_sim_engine::results::metric_table::Values;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_lab::generate::generate;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_search::swarm::Bounds;
 use uwasa_testkit::campaign;
 
 use crate::program::{folder, sim};

@@ -6,12 +6,13 @@ use std::sync::{Arc, Mutex};
 use uwasa_core::event::Event;
 use uwasa_core::pool::NodeId;
 use uwasa_core::trace::{MemberState, Trace};
-use uwasa_sim_search::swarm::{Bounds, generate};
 use uwasa_sim_engine::fact::{Fact, Moment, WorldView};
 use uwasa_sim_engine::observer::Observer;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, Simulation};
+use uwasa_sim_lab::generate::generate;
 use uwasa_sim_scenario::{Nanos, Spec};
+use uwasa_sim_search::swarm::Bounds;
 
 type Pairs = BTreeSet<(u32, u32)>;
 

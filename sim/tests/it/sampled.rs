@@ -2,7 +2,6 @@
 
 use uwasa_core::config::Mutant;
 use uwasa_core::io::Output;
-use uwasa_sim_search::swarm::{Bounds, generate};
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::digest::Digest;
 use uwasa_sim_engine::fact::{Fact, Moment, WorldView};
@@ -11,10 +10,13 @@ use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::runner::{Progress, run_seeds};
 use uwasa_sim_engine::run::{Options, Simulation, run};
 use uwasa_sim_engine::totals::Totals;
+use uwasa_sim_lab::generate::generate;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_search::swarm::Bounds;
 use uwasa_testkit::campaign;
 
 use crate::harness::options;
+use crate::harness::PLUGIN;
 
 const KEY: &str = "encrypt = 'AAECAwQFBgcICQoLDA0ODw=='";
 const OTHER_KEY: &str = "'EBESExQVFhcYGRobHB0eHw=='";
@@ -265,7 +267,7 @@ fn neither_checkers_nor_jobs_change_a_sampled_run_and_it_says_what_is_estimated(
     let spec = short(200, "fault = [{ at = '1s', partition = [0.5, 0.5] }]");
     let unchecked = run(&spec, 1, &Options::unchecked()).into_root();
     let runs =
-        run_seeds(&spec, None, &[1, 2], 2, Some(100), &Progress::default()).expect("no panic");
+        run_seeds(&spec, PLUGIN, &[1, 2], 2, Some(100), &Progress::default()).expect("no panic");
     let checked = &runs[0].root();
     assert_eq!(unchecked.trace_hash, checked.trace_hash);
     assert!(checked.notes[0].contains("config.exact_bytes"), "{:?}", checked.notes);
@@ -289,7 +291,7 @@ fn the_planted_bugs_are_found_with_sampled_bytes_and_observers() {
         );
         let spec = Spec::parse(&text, file.as_ref(), &sets).expect("a scenario");
         assert!(spec.root().samples_bytes(), "{name}");
-        let all = run(&spec, 1, &Options::default()).into_root().invariants;
+        let all = run(&spec, 1, &options()).into_root().invariants;
         all.iter().all(|it| it.standing != Standing::Fail)
     });
     assert_eq!(Vec::from_iter(missed), [""; 0]);

@@ -5,12 +5,13 @@ use std::path::Path;
 
 use rayon::prelude::*;
 use uwasa_consul_core::mutant::Mutant;
+use uwasa_sim_engine::check::Standing;
+use uwasa_sim_lab::generate::generate;
+use uwasa_sim_scenario::{ServerMutant, Spec};
 use uwasa_sim_search::capsule::{Capsule, size};
 use uwasa_sim_search::shrink::Limits;
+use uwasa_sim_search::swarm::Bounds;
 use uwasa_sim_search::swarm::document::Document;
-use uwasa_sim_search::swarm::{Bounds, generate};
-use uwasa_sim_engine::check::Standing;
-use uwasa_sim_scenario::{ServerMutant, Spec};
 use uwasa_testkit::campaign;
 
 use crate::harness::{load, run, run_text, shrink};

@@ -4,10 +4,11 @@ use uwasa_sim_base::{seconds, sorted};
 use uwasa_sim_engine::results::Summary;
 use uwasa_sim_engine::results::metric_table::FLAPS;
 use uwasa_sim_engine::results::outcome::Timing;
-use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_engine::run::run;
 use uwasa_sim_report::silence::Silence;
 use uwasa_sim_scenario::Spec;
 
+use crate::harness::options;
 use crate::program::{folder, sim, text};
 
 const SEEDS: u64 = 7;
@@ -22,7 +23,7 @@ fn spec((nodes, config): (usize, &str), fault: &str) -> Spec {
 }
 
 fn summary(spec: &Spec) -> Summary<'_> {
-    let runs = (1..=SEEDS).map(|seed| run(spec, seed, &Options::default())).collect();
+    let runs = (1..=SEEDS).map(|seed| run(spec, seed, &options())).collect();
     Summary::new(spec, runs, &Timing::default())
 }
 

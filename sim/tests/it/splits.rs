@@ -3,16 +3,17 @@
 use serde_json::Value;
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::results::metrics::SeedResult;
-use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_engine::run::run;
 use uwasa_sim_scenario::Spec;
 
+use crate::harness::options;
 use crate::program::{folder, sim, text};
 
 const LIVENESS: [&str; 3] = ["convergence", "detection", "dissemination"];
 const LIBRARY: &str = include_str!("../../../scenarios/2000-nodes-split.toml");
 
 fn go(rest: &str) -> SeedResult {
-    run(&Spec::of(&format!("title = 't'\n{rest}")), 1, &Options::default()).into_root()
+    run(&Spec::of(&format!("title = 't'\n{rest}")), 1, &options()).into_root()
 }
 
 /// The library's scenario with 30 nodes.
@@ -20,7 +21,7 @@ fn small(sets: &[&str]) -> SeedResult {
     let fixed = ["nodes=30", "work[1].from=host30", "expect=[]"];
     let sets = Vec::from_iter(fixed.iter().chain(sets).map(ToString::to_string));
     let spec = Spec::parse(LIBRARY, "t.toml".as_ref(), &sets).expect("a valid scenario");
-    run(&spec, 1, &Options::default()).into_root()
+    run(&spec, 1, &options()).into_root()
 }
 
 fn verdict<'a>(run: &'a SeedResult, name: &str) -> &'a uwasa_sim_engine::check::Invariant {

@@ -2,8 +2,10 @@
 
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::results::metrics::SeedResult;
-use uwasa_sim_engine::run::{Options, run};
+use uwasa_sim_engine::run::run;
 use uwasa_sim_scenario::Spec;
+
+use crate::harness::options;
 
 /// Serf's rules must miss an expectation that Uwasa's meet.
 #[track_caller]
@@ -11,7 +13,7 @@ fn needs_own_rules(seeds: u64, text: &str) {
     for (rules, is_met) in [("uwasa", true), ("serf", false)] {
         let spec = Spec::of(&format!("title = 't'\nconfig.rules = '{rules}'\n{text}"));
         let miss = (1..=seeds).find_map(|seed| {
-            let result = run(&spec, seed, &Options::default()).into_root();
+            let result = run(&spec, seed, &options()).into_root();
             let broken = result.invariants.iter().find(|it| it.standing == Standing::Fail);
             assert!(broken.is_none(), "{rules}, seed {seed}: {broken:?}");
             result.verdicts.into_iter().find(|it| !it.held)
@@ -56,7 +58,7 @@ fn a_merge_does_not_wait_for_gossip_also_with_a_crash_and_serfs_members() {
 
 fn results(seeds: u64, text: &str) -> Vec<SeedResult> {
     let spec = Spec::of(&format!("title = 't'\n{text}"));
-    let results = (1..=seeds).map(|seed| run(&spec, seed, &Options::default()).into_root());
+    let results = (1..=seeds).map(|seed| run(&spec, seed, &options()).into_root());
     let results = Vec::from_iter(results);
     for result in &results {
         let broken = result.invariants.iter().find(|it| it.standing == Standing::Fail);

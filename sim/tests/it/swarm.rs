@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use uwasa_sim_lab::generate::{generate, generate_cluster};
+use uwasa_sim_scenario::Spec;
 use uwasa_sim_search::capsule::{Capsule, size};
 use uwasa_sim_search::shrink::Limits;
 use uwasa_sim_search::swarm::document::Document;
 use uwasa_sim_search::swarm::trial::Failure;
-use uwasa_sim_search::swarm::{Bounds, Generated, generate, generate_cluster};
-use uwasa_sim_scenario::Spec;
+use uwasa_sim_search::swarm::{Bounds, Generated};
 use uwasa_testkit::campaign;
 
 use crate::harness::{run_text, shrink, swarm};

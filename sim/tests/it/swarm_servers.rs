@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use uwasa_sim_search::capsule::Capsule;
-use uwasa_sim_search::swarm::{Bounds, generate_cluster};
+use uwasa_sim_lab::generate::generate_cluster;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::Bounds;
 use uwasa_testkit::campaign;
 
 use crate::harness::{run_text, swarm};

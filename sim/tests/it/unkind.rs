@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use rayon::prelude::*;
-use uwasa_sim_search::capsule::Capsule;
-use uwasa_sim_search::swarm::trial::Trial;
-use uwasa_sim_search::swarm::{Bounds, generate_any};
+use uwasa_sim_lab::generate::generate_any;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::Bounds;
+use uwasa_sim_search::swarm::trial::Trial;
 use uwasa_testkit::campaign;
 
 use crate::harness::run_text;

@@ -1,6 +1,7 @@
 //! Views: their planted bugs, and discovery without servers.
 
-use uwasa_sim_search::swarm::{Bounds, generate};
+use uwasa_sim_lab::generate::generate;
+use uwasa_sim_search::swarm::Bounds;
 use uwasa_testkit::campaign;
 
 use crate::harness::run_text;

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use uwasa_sim_search::capsule::Capsule;
-use uwasa_sim_search::swarm::Generated;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::Generated;
 
 use crate::harness::{run, run_text};
 

@@ -11,7 +11,6 @@ use uwasa_app::{self as app, Application, Event, Response};
 use uwasa_core::command::Command;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::{Instant, duration_nanos};
-use uwasa_sim_search::swarm::trial::caught;
 use uwasa_sim_engine::check::PANIC;
 use uwasa_sim_engine::fact::WorldView;
 use uwasa_sim_engine::net::Power;
@@ -19,6 +18,7 @@ use uwasa_sim_engine::world::Setup;
 use uwasa_sim_engine::world::application::Context;
 use uwasa_sim_engine::world::guest::{Action, Checked, Guest, Notice};
 use uwasa_sim_scenario::{Claimed, Fault, FaultKind, Nanos, NodeIndex, Scenario, WorkKind};
+use uwasa_sim_search::swarm::trial::caught;
 
 use crate::arrivals::{self, Arrivals};
 use crate::calls::Call;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use uwasa_core::time::SECOND;
 use uwasa_core::trace::MemberStatus;
-use uwasa_sim_search::swarm::trial::caught;
 use uwasa_sim_engine::world::application::Context;
 use uwasa_sim_engine::world::guest::Checked;
 use uwasa_sim_scenario::FaultKind::{Clock, Crash, Move, Rekey, Restart, WallClock, Wipe};
 use uwasa_sim_scenario::{Nanos, Scenario};
+use uwasa_sim_search::swarm::trial::caught;
 
 use crate::calls::Calls;
 use crate::cluster::Cluster;

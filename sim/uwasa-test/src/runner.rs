@@ -7,12 +7,6 @@ use std::time::{Duration, Instant};
 
 use uwasa_app::Application;
 use uwasa_sim_base::counted;
-use uwasa_sim_search::shrink::shrink_application;
-use uwasa_sim_search::swarm::Bounds;
-use uwasa_sim_search::swarm::application::ApplicationTarget;
-use uwasa_sim_search::swarm::campaign::{Broken, Campaign, Limit};
-use uwasa_sim_search::swarm::document::Document;
-use uwasa_sim_search::swarm::trial::REPLAY;
 use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::results::{Summary, history};
 use uwasa_sim_engine::run::memory::Footprint;
@@ -22,6 +16,12 @@ use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_report::{snapshot, terminal};
 use uwasa_sim_scenario::Library;
 use uwasa_sim_scenario::config_files::{ConfigFiles, Configured};
+use uwasa_sim_search::shrink::shrink_application;
+use uwasa_sim_search::swarm::Bounds;
+use uwasa_sim_search::swarm::application::ApplicationTarget;
+use uwasa_sim_search::swarm::campaign::{Broken, Campaign, Limit};
+use uwasa_sim_search::swarm::document::Document;
+use uwasa_sim_search::swarm::trial::REPLAY;
 
 use crate::design::Design;
 use crate::journal::Journal;

@@ -4,21 +4,22 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use uwasa_sim_engine::results::outcome::Outcome;
+use uwasa_sim_engine::results::{PoolSummary, Summary};
+use uwasa_sim_engine::run::plugin::Plugin;
+use uwasa_sim_report::RERUN;
 use uwasa_sim_scenario::config_files::Configured;
 use uwasa_sim_search::capsule::Capsule;
 use uwasa_sim_search::swarm::document::Document;
 use uwasa_sim_search::swarm::trial::{Failure, Trial, run_text};
-use uwasa_sim_engine::results::{PoolSummary, Summary};
-use uwasa_sim_report::RERUN;
 
 use super::shrink;
-use crate::program::Program;
 
 /// Writes a capsule of the first violation of each invariant, and returns the files.
 pub(super) fn write(
     configured: &Configured,
     outcome: &Outcome,
-    program: &Program,
+    plugin: Option<&dyn Plugin>,
+    commit: &str,
     out: &Path,
 ) -> Result<Vec<PathBuf>, String> {
     let (mut files, mut trials) = (Vec::new(), BTreeMap::new());
@@ -27,16 +28,14 @@ pub(super) fn write(
     {
         let (text, seed) = (Document(configured.standalone()).render(), first.seed);
         // The stand-ins for gossip keys change the trace hash, so the capsule gets a run of its own.
-        let trial = trials
-            .entry(seed)
-            .or_insert_with(|| run_text(&text, program.plugin, seed, name))
-            .as_ref();
+        let trial =
+            trials.entry(seed).or_insert_with(|| run_text(&text, plugin, seed, name)).as_ref();
         let seen = Failure { invariant: name.into(), at: first.at, text: first.text.clone() };
         let failure = trial.and_then(|it| it.failure(name)).unwrap_or(&seen);
         let file = out.join(format!("{}.capsule.toml", file_name(name, seed)));
         shrink::write(
             &file,
-            &Capsule::new(&text, seed, trial.and_then(Trial::hash), failure, program.commit),
+            &Capsule::new(&text, seed, trial.and_then(Trial::hash), failure, commit),
         )?;
         files.push(file);
     }

@@ -100,12 +100,12 @@ impl Console {
     }
 
     /// A text of several lines on standard output. What users wrote in it must not break lines of its own.
-    pub(crate) fn lines(&mut self, text: &str) {
+    pub fn lines(&mut self, text: &str) {
         text.lines().for_each(|line| self.line(line));
     }
 
     /// JSON on standard output, as it is.
-    pub(crate) fn json(&mut self, document: impl Display) {
+    pub fn json(&mut self, document: impl Display) {
         self.raw(&document.to_string());
     }
 

@@ -9,7 +9,7 @@ static HEARD: AtomicI32 = AtomicI32::new(0);
 
 /// Listens from now on. What it returns becomes true with the first signal, and the user is told what comes `then`; the
 /// second one ends the process.
-pub(super) fn listen(then: &'static str) -> Arc<AtomicBool> {
+pub fn listen(then: &'static str) -> Arc<AtomicBool> {
     let stop = Arc::new(AtomicBool::new(false));
     let flag = Arc::clone(&stop);
     // Without signals the process ends at once, as any other does.

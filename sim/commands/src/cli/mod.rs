@@ -1,6 +1,5 @@
 //! The `sim` command: verbs and exit codes.
 
-mod audit;
 mod capsules;
 mod ci;
 mod compare;
@@ -9,14 +8,13 @@ pub mod console;
 mod findings;
 mod flight;
 mod init;
-mod interrupt;
+pub mod interrupt;
+pub mod lab;
 mod list;
 mod memory;
 mod merge;
 mod needs;
-mod overlay;
 mod paint;
-mod papers;
 mod picture_flags;
 pub mod play;
 mod progress;
@@ -24,7 +22,7 @@ mod real;
 mod replay;
 mod run;
 mod shrink;
-mod simulate;
+pub mod simulate;
 mod swarm;
 mod sweep;
 mod tune;
@@ -106,16 +104,16 @@ enum Verb {
     /// Merge the shards of a sweep
     Merge(merge::MergeArgs),
     /// Plot measurements of real agents over simulated results
-    Overlay(overlay::OverlayArgs),
+    Overlay(lab::OverlayArgs),
     /// Reproduce published experiments and compare the results
-    Papers(papers::PapersArgs),
+    Papers(lab::PapersArgs),
     /// Compare the gossip rules with Serf's, or score why or consul doctor, over random scenarios
-    Audit(audit::AuditArgs),
+    Audit(lab::AuditArgs),
 }
 
 /// `--set` and the configuration files, shared by the verbs that read scenarios.
 #[derive(Clone, Debug, Args)]
-struct Sets {
+pub struct Sets {
     /// Change a value of the scenario: network.loss=0.25, nodes=100, fault[0].at=20s
     #[arg(long = "set", value_name = "KEY=VALUE")]
     sets: Vec<String>,
@@ -152,8 +150,9 @@ impl Invocation {
         }
     }
 
-    /// Runs the command. A program without servers must ask [`Self::needs_servers`] first.
-    pub fn run(self, play: Option<play::Play>) -> ExitCode {
+    /// Runs the command. A program without the servers and the lab must ask [`Self::needs_whole_program`] first.
+    pub fn run(self, play: Option<play::Play>, lab: Option<&lab::Lab>) -> ExitCode {
+        let lab = || lab.expect("the whole program has the lab");
         let (program, mut console) = (self.program, Console::new());
         if matches!(&self.verb, Verb::Run(args) if !args.real.is_empty()) {
             match program.real.expect("the runner comes with the servers").isolate() {
@@ -173,15 +172,15 @@ impl Invocation {
             Verb::List(args) => list::list(&args, program, &mut console),
             Verb::Replay(args) => replay::replay(&args, program, &mut console),
             Verb::Why(args) => why::why(&args, program, &mut console),
-            Verb::Swarm(args) => swarm::swarm(&args, program, &mut console),
+            Verb::Swarm(args) => swarm::swarm(&args, program, lab(), &mut console),
             Verb::Shrink(args) => shrink::shrink(&args, program, &mut console),
-            Verb::Overlay(args) => overlay::overlay(&args, program, &mut console),
+            Verb::Overlay(args) => (lab().overlay)(&args, program, &mut console),
             Verb::Sweep(args) => sweep::sweep(&args, program, &mut console),
             Verb::Merge(args) => merge::merge(&args, &mut console),
             Verb::Compare(args) => compare::compare(&args, program, &mut console),
             Verb::Tune(args) => tune::tune(&args, program, &mut console),
-            Verb::Audit(args) => audit::audit(&args, program, &mut console),
-            Verb::Papers(args) => papers::papers(&args, program, &mut console),
+            Verb::Audit(args) => (lab().audit)(&args, program, &mut console),
+            Verb::Papers(args) => (lab().papers)(&args, program, &mut console),
         };
         let exit = exit.max(console.finish());
         ExitCode::from(interrupt::code().unwrap_or(exit as u8))
@@ -189,7 +188,7 @@ impl Invocation {
 }
 
 /// Starts the threads of this process: so many, or one per core.
-fn start_threads(jobs: Option<u16>) -> Result<(), rayon::ThreadPoolBuildError> {
+pub fn start_threads(jobs: Option<u16>) -> Result<(), rayon::ThreadPoolBuildError> {
     let jobs = jobs.map_or(0, usize::from);
     rayon::ThreadPoolBuilder::new().num_threads(jobs).build_global()
 }
@@ -213,7 +212,7 @@ fn load_all(
 }
 
 /// Loads one file. Its problems, or what became of the keys of the configuration files, go to standard error.
-fn load_one(
+pub fn load_one(
     file: &Path,
     sets: &Sets,
     program: &Program,

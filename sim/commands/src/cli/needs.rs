@@ -1,6 +1,6 @@
-//! Tells whether a command needs the servers, before it has printed or written anything.
+//! Tells whether a command needs the servers or the lab, before it has printed or written anything.
 //!
-//! Invalid input needs none: the command reports it as the whole program would.
+//! An invalid scenario needs neither: the command reports it as the whole program would.
 
 use std::path::Path;
 
@@ -12,22 +12,21 @@ use super::{Invocation, Sets, Verb};
 use crate::study::tune::Vary;
 
 impl Invocation {
-    /// Whether it would run servers or real programs, or read the configuration files of agents.
-    pub fn needs_servers(&self) -> bool {
+    /// Whether it would run servers, real programs or a part of the lab, or read the configuration files of agents.
+    pub fn needs_whole_program(&self) -> bool {
         match &self.verb {
             Verb::Run(args) => {
-                !args.real.is_empty()
+                args.model
+                    || !args.real.is_empty()
                     || args.files.iter().any(|file| self.is_for_servers(file, &args.sets))
             }
             Verb::Validate(args) => !args.sets.config.is_empty(),
-            Verb::Replay(args) => self.is_for_servers(&args.file, &args.sets),
-            Verb::Why(args) => self.is_for_servers(&args.source, &args.sets),
-            Verb::Overlay(args) => self.is_for_servers(&args.file, &args.sets),
-            Verb::Shrink(args) => self.has_servers(&args.file, &[]),
-            // Without a scenario, half of the random ones have servers.
-            Verb::Swarm(args) => {
-                args.scenario.as_ref().is_none_or(|file| self.is_for_servers(file, &args.sets))
+            Verb::Replay(args) => {
+                args.model
+                    || self.is_for_servers(&args.file, &args.sets)
+                    || self.is_capsule(&args.file)
             }
+            Verb::Why(args) => self.is_for_servers(&args.source, &args.sets),
             Verb::Sweep(args) => !args.sets.config.is_empty() || self.sweeps_servers(args),
             Verb::Compare(args) => {
                 let side =
@@ -36,15 +35,14 @@ impl Invocation {
                     || side(&args.a, &args.sets_a)
                     || side(args.b.as_ref().unwrap_or(&args.a), &args.sets_b)
             }
-            Verb::Audit(args) => {
-                args.is_for_servers() || args.sets.iter().any(|set| adds_servers(set))
-            }
-            Verb::Play(_) => true,
+            // The swarm and its capsules run the model of gossip.
+            Verb::Swarm(_) | Verb::Shrink(_) => true,
+            Verb::Audit(_) | Verb::Overlay(_) | Verb::Papers(_) | Verb::Play(_) => true,
             Verb::Tune(args) => {
                 args.file.as_ref().is_some_and(|file| self.is_for_servers(file, &args.sets))
                     || args.vary.iter().flat_map(Vary::keys).any(adds_servers)
             }
-            Verb::Init(_) | Verb::List(_) | Verb::Merge(_) | Verb::Papers(_) => false,
+            Verb::Init(_) | Verb::List(_) | Verb::Merge(_) => false,
         }
     }
 
@@ -60,14 +58,17 @@ impl Invocation {
         args.grid.iter().any(|it| adds_servers(&it.key)) || self.has_servers(&args.file, &sets)
     }
 
-    /// Whether a scenario or a capsule may have servers.
+    fn is_capsule(&self, file: &Path) -> bool {
+        self.program.library.read(file).is_ok_and(|text| Capsule::is_one(&text))
+    }
+
+    /// Whether a scenario may have servers.
     fn has_servers(&self, file: &Path, sets: &[String]) -> bool {
         // A pipe can be read only once, so the program that can run anything gets it.
         if is_stream(file) {
             return true;
         }
         let Ok(text) = self.program.library.read(file) else { return false };
-        let text = Capsule::parse(&text).map_or(text, |it| it.scenario);
         Spec::parse(&text, file, sets).is_ok_and(|it| it.has_servers())
     }
 }

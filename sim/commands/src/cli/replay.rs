@@ -17,7 +17,7 @@ use crate::program::Program;
 /// What it means that a capsule passes with another trace hash.
 const OTHER_RUN: [&str; 2] = [
     "a capsule runs under today's rules, and any change of them changes the run, so this alone does not show a fix:",
-    "copy the scenario to a file, and try many seeds with sim run FILE --seeds 200",
+    "copy the scenario to a file, and try many seeds with sim run FILE --seeds 200 --model",
 ];
 
 /// Arguments of `sim replay`.
@@ -32,6 +32,9 @@ pub(super) struct ReplayArgs {
     /// Only for a flight recording: its report goes to DIR/<name>/ [default: reports]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Also check the invariant `protocol`, as `sim run --model` does. A capsule always checks it
+    #[arg(long)]
+    pub(super) model: bool,
     #[command(flatten)]
     pub(super) sets: Sets,
 }
@@ -100,7 +103,7 @@ fn replay_seed(args: &ReplayArgs, spec: &Spec, program: &Program, console: &mut 
     };
     // One seed cannot be finished in part: Ctrl-C ends the process.
     let batch = Batch {
-        plugin: program.plugin,
+        plugin: program.plugin_for(args.model),
         jobs: None,
         history: None,
         quiet: false,
@@ -138,8 +141,10 @@ fn replay_capsule(
         }
     };
     console.note_retired_keys(&spec);
-    let (scenario, trial) =
-        (spec.root(), Trial::of(&spec, program.plugin, capsule.seed, capsule.invariant == REPLAY));
+    let (scenario, trial) = (
+        spec.root(),
+        Trial::of(&spec, program.with_model, capsule.seed, capsule.invariant == REPLAY),
+    );
     let row = |label: &str, text: &str| format!("  {label:<16} {text}");
     console.line(format!("{}: {}", args.file.display(), scenario.title));
     let size = format!(

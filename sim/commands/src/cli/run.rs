@@ -92,6 +92,10 @@ pub(super) struct RunArgs {
     /// unless --seeds asks for more, and the report goes to DIR/<scenario>-real/
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["no_report", "history", "snapshot"])]
     pub(super) real: Vec<PathBuf>,
+    /// Also check the invariant `protocol`: a second implementation of gossip runs beside the nodes. It tests Uwasa, not your
+    /// settings, and makes a small cluster about three times slower
+    #[arg(long, conflicts_with = "real")]
+    pub(super) model: bool,
     #[command(flatten)]
     snapshot: SnapshotFlags,
     #[command(flatten)]
@@ -116,7 +120,7 @@ impl RunArgs {
 
 /// Seeds from the command line. A type of its own, because clap reads a `Vec` as a repeated flag.
 #[derive(Clone, Debug)]
-pub(super) struct Seeds(pub(super) Vec<u64>);
+pub struct Seeds(pub Vec<u64>);
 
 impl Seeds {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
@@ -286,7 +290,8 @@ fn run_one(
         let out = args.directory_of(&scenario.name);
         let saved = save(configured, &summary, &out);
         // No capsule can replay a real run.
-        let write = || capsules::write(configured, &summary.root().outcome, program, &out);
+        let (outcome, plugin) = (&summary.root().outcome, program.plugin_for(args.model));
+        let write = || capsules::write(configured, outcome, plugin, program.commit, &out);
         let kept = if real.is_some() { Ok(Vec::new()) } else { write() };
         [files, capsules] = [saved, kept].map(|written| {
             written.unwrap_or_else(|error| {
@@ -348,7 +353,7 @@ fn simulate<'s>(
 ) -> Result<Summary<'s>, Exit> {
     let history = Some(args.history).filter(|limit| *limit > 0 && !args.no_report);
     let batch = Batch {
-        plugin: program.plugin,
+        plugin: program.plugin_for(args.model),
         jobs: args.jobs,
         history,
         quiet: args.quiet || args.json,
@@ -370,7 +375,11 @@ fn simulate<'s>(
         summary.root_mut().compare_with_serf(serf.datacenters.swap_remove(0));
     }
     if history.is_some() {
-        let options = run::Options { plugin: program.plugin, history, ..run::Options::default() };
+        let options = run::Options {
+            plugin: program.plugin_for(args.model),
+            history,
+            ..run::Options::default()
+        };
         summary.record_shown_seeds(|seed| run::run(spec, seed, &options));
     }
     Ok(summary)

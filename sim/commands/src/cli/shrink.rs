@@ -35,7 +35,7 @@ Exit codes:
 pub(super) struct ShrinkArgs {
     /// Capsule file
     #[arg(value_name = "CAPSULE")]
-    pub(super) file: PathBuf,
+    file: PathBuf,
     /// Output file; by default next to the capsule
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -119,13 +119,14 @@ pub(super) fn smaller(
     });
     let mut last = Instant::now();
     let mut latest = None;
-    let result = make_smaller(program.plugin, program.commit, capsule, limits, stop, &mut |step| {
-        latest = Some(step);
-        if !quiet && last.elapsed() >= LINE_PERIOD {
-            last = Instant::now();
-            console.error(format!("      shrinking: {}", words(step)));
-        }
-    });
+    let result =
+        make_smaller(program.with_model, program.commit, capsule, limits, stop, &mut |step| {
+            latest = Some(step);
+            if !quiet && last.elapsed() >= LINE_PERIOD {
+                last = Instant::now();
+                console.error(format!("      shrinking: {}", words(step)));
+            }
+        });
     let smaller = result.map_err(|error| error.to_string())?;
     if !quiet {
         let end = size(&smaller.scenario).map_or_else(String::new, |(nodes, faults, duration)| {

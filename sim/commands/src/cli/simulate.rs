@@ -16,20 +16,20 @@ use uwasa_sim_scenario::Spec;
 use super::{Console, Exit, memory, progress};
 
 /// How a command runs seeds.
-pub(super) struct Batch<'a> {
-    pub(super) plugin: Option<&'a dyn Plugin>,
+pub struct Batch<'a> {
+    pub plugin: Option<&'a dyn Plugin>,
     /// The maximum of threads; `None`: one per CPU.
-    pub(super) jobs: Option<u16>,
+    pub jobs: Option<u16>,
     /// The maximum of records in the history of the first seed; `None`: no history.
-    pub(super) history: Option<usize>,
+    pub history: Option<usize>,
     /// Hides the progress.
-    pub(super) quiet: bool,
-    pub(super) stop: &'a Arc<AtomicBool>,
+    pub quiet: bool,
+    pub stop: &'a Arc<AtomicBool>,
 }
 
 impl Batch<'_> {
     /// The seeds that finish before an interrupt.
-    pub(super) fn runs(
+    pub fn runs(
         &self,
         spec: &Spec,
         seeds: &[u64],

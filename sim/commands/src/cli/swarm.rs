@@ -18,10 +18,11 @@ use uwasa_sim_search::capsule::Capsule;
 use uwasa_sim_search::swarm::campaign::{Broken, Campaign, Limit, Outcome};
 use uwasa_sim_search::swarm::target::Target;
 use uwasa_sim_search::swarm::trial::Failure;
-use uwasa_sim_search::swarm::{Bounds, Tally, generate_any, generate_cluster, generate_federation};
+use uwasa_sim_search::swarm::{Bounds, Tally};
 
 use super::capsules::file_name;
 use super::ci::JunitFlag;
+use super::lab::Lab;
 use super::memory::{Watch, admit};
 use super::progress::time_left;
 use super::{Console, Exit, Sets, interrupt, load_one, shrink};
@@ -63,7 +64,7 @@ Exit codes:
 pub(super) struct SwarmArgs {
     /// Keep the cluster of this scenario, and draw only its faults: a file, or a name that `sim list` shows
     #[arg(value_name = "SCENARIO", conflicts_with_all = ["nodes", "servers", "datacenters"])]
-    pub(super) scenario: Option<PathBuf>,
+    scenario: Option<PathBuf>,
     /// Number of scenarios; 200 unless --for is given
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
@@ -105,7 +106,7 @@ pub(super) struct SwarmArgs {
     #[arg(long)]
     keep_going: bool,
     #[command(flatten)]
-    pub(super) sets: Sets,
+    sets: Sets,
     #[command(flatten)]
     junit: JunitFlag,
 }
@@ -186,15 +187,16 @@ fn prepare(
     Ok((target, watch))
 }
 
-pub(super) fn swarm(args: &SwarmArgs, program: &Program, console: &mut Console) -> Exit {
+pub(super) fn swarm(args: &SwarmArgs, program: &Program, lab: &Lab, console: &mut Console) -> Exit {
     prepare(args, program, console)
-        .map_or_else(|exit| exit, |(target, _watch)| search(args, target, program, console))
+        .map_or_else(|exit| exit, |(target, _watch)| search(args, target, program, lab, console))
 }
 
 fn search(
     args: &SwarmArgs,
     target: Option<Target>,
     program: &Program,
+    lab: &Lab,
     console: &mut Console,
 ) -> Exit {
     let stop = interrupt::listen("keeping the violations found so far");
@@ -207,16 +209,16 @@ fn search(
         Campaign { seed: args.seed, limit, keep_going: args.keep_going, bounds: bounds(args) };
     let mut told = Told { quiet: args.json, started, last: started };
     let generator = match (args.datacenters, args.servers) {
-        (true, _) => generate_federation,
-        (_, true) => generate_cluster,
-        _ => generate_any,
+        (true, _) => lab.generate_federation,
+        (_, true) => lab.generate_cluster,
+        _ => lab.generate_any,
     };
     let scenario = |seed| match &target {
         Some(target) => target.generate(seed),
         None => generator(seed, &campaign.bounds),
     };
     let done = campaign
-        .run_each(program.plugin, &scenario, &stop, &mut |outcome| told.hear(outcome, limit));
+        .run_each(program.with_model, &scenario, &stop, &mut |outcome| told.hear(outcome, limit));
     let (outcome, excuses) = match done {
         Ok((outcome, excuses)) => (outcome, excuses.shares()),
         Err(errors) => {

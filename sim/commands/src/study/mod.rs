@@ -1,7 +1,5 @@
-//! Studies over many runs: sweeps, comparisons, tuning, published experiments and audits.
+//! Studies over many runs: sweeps, comparisons and tuning.
 
-pub(crate) mod audit;
 pub mod compare;
-pub mod papers;
 pub mod sweep;
 pub(crate) mod tune;

@@ -24,7 +24,7 @@ mod tombstone;
 
 use uwasa_sim_scenario::Scenario;
 
-use super::{GossipChecker, model};
+use super::GossipChecker;
 
 pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker> {
     match name {
@@ -49,7 +49,6 @@ pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker>
         "calm" => Box::new(calm::Checker::new(scenario)),
         "drained" => Box::<drained::Checker>::default(),
         "checkpoints" => Box::<checkpoints::Checker>::default(),
-        "protocol" => Box::<model::Checker>::default(),
         _ => unreachable!("the invariant {name} has no checker"),
     }
 }

@@ -15,7 +15,6 @@ mod groups;
 pub mod holders;
 mod invariants;
 pub mod limits;
-mod model;
 mod network;
 pub mod oracle;
 mod pairs;
@@ -32,7 +31,7 @@ mod views;
 
 use uwasa_core::rng::Rng;
 use uwasa_core::trace::Trace;
-use uwasa_sim_scenario::invariants::{Definition, INVARIANTS, Scope};
+use uwasa_sim_scenario::invariants::{Definition, INVARIANTS, MODEL, Scope};
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
@@ -217,7 +216,7 @@ impl Stage<'_> {
 }
 
 /// One invariant of gossip.
-trait GossipChecker: Send {
+pub trait GossipChecker: Send {
     /// The kinds of facts that it observes.
     fn kinds(&self) -> &'static [Kind];
 
@@ -294,6 +293,8 @@ pub fn names_for(datacenter: &Scenario) -> Vec<&'static str> {
         Scope::Acl => datacenter.has_token_clients,
         Scope::Replication => datacenter.is_wan && datacenter.has_token_clients,
         Scope::Wan => datacenter.is_wan,
+        // Stored snapshots list it if the scenario switches it off. Otherwise only a run with the model has a verdict on it.
+        Scope::Model => !datacenter.checks(MODEL),
     };
     INVARIANTS.iter().filter(|it| applies(it.scope)).map(|it| it.name).collect()
 }
@@ -308,10 +309,11 @@ pub fn statement_of(name: &str) -> &'static str {
     INVARIANTS.iter().find(|it| it.name == name).map_or("", |it| it.statement)
 }
 
-/// The hosts that the model follows, or would if it were on.
+/// The hosts that the model follows, or would if it were on. A large world gives them exact bytes in both cases, so that the model
+/// changes no decision of a seed.
 pub(crate) fn modelled_hosts(datacenter: &Scenario, rng: &mut Rng) -> Vec<NodeIndex> {
     sample::Sample::of(datacenter, rng);
-    model::hosts(datacenter, rng)
+    sample::draw_modelled(datacenter, rng)
 }
 
 /// The checker of one invariant during a run.
@@ -325,7 +327,7 @@ pub struct Active<C: ?Sized> {
 /// The checkers that `build` makes for the `wanted` invariants.
 pub fn activate<C: ?Sized>(
     wanted: &dyn Fn(&str) -> bool,
-    build: impl Fn(&str, Scope) -> Option<Box<C>>,
+    mut build: impl FnMut(&str, Scope) -> Option<Box<C>>,
 ) -> Vec<Active<C>> {
     let mut all = Vec::new();
     for &Definition { name, scope, .. } in INVARIANTS.iter().filter(|it| wanted(it.name)) {
@@ -364,17 +366,23 @@ impl Invariants {
     pub(crate) fn of(
         datacenter: &Scenario,
         servers: Option<Box<dyn ServerCheckers>>,
+        model: Option<Box<dyn GossipChecker>>,
         rng: &mut Rng,
     ) -> Self {
         let phase = Phase::sampled(datacenter, sample::Sample::of(datacenter, rng));
-        let modelled =
-            if datacenter.checks("protocol") { model::hosts(datacenter, rng) } else { Vec::new() };
-        Self { phase, modelled, ..Self::only(datacenter, servers, &|name| datacenter.checks(name)) }
+        let all = Self::only(datacenter, servers, model, &|name| datacenter.checks(name));
+        let modelled = if all.tapping.is_empty() {
+            Vec::new()
+        } else {
+            sample::draw_modelled(datacenter, rng)
+        };
+        Self { phase, modelled, ..all }
     }
 
     pub fn only(
         datacenter: &Scenario,
         servers: Option<Box<dyn ServerCheckers>>,
+        mut model: Option<Box<dyn GossipChecker>>,
         wanted: &dyn Fn(&str) -> bool,
     ) -> Self {
         let gossip = activate(wanted, |name, scope| {
@@ -383,6 +391,7 @@ impl Invariants {
                 Scope::Cuts => datacenter.has_cuts(),
                 Scope::Strangers => datacenter.has_strangers(),
                 Scope::Buggified => is_buggified(datacenter),
+                Scope::Model => return model.take(),
                 _ => false,
             };
             applies.then(|| invariants::checker(name, datacenter))
@@ -395,7 +404,8 @@ impl Invariants {
         }
         let names = names_for(datacenter);
         let off = INVARIANTS.iter().filter(|it| names.contains(&it.name)).filter_map(|it| {
-            let is_gossip = matches!(it.scope, Scope::Gossip | Scope::Pairs | Scope::Cuts);
+            let is_gossip =
+                matches!(it.scope, Scope::Gossip | Scope::Pairs | Scope::Cuts | Scope::Model);
             (!wanted(it.name) && (is_gossip || !datacenter.is_wan))
                 .then_some((it.name, excuses::UNCHECKED))
         });
@@ -408,7 +418,7 @@ impl Invariants {
         &self.modelled
     }
 
-    pub(crate) fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
+    pub fn observe_io(&mut self, moment: Moment, io: Io<'_>, world: WorldView<'_>) {
         for &index in &self.tapping {
             let Active { checker, finding, .. } = &mut self.gossip[index];
             checker.observe_io(moment, io, Stage { scene: world, phase: &self.phase }, finding);

@@ -1,4 +1,4 @@
-//! The observers whose records the checkers follow pair by pair.
+//! The observers whose records the checkers follow pair by pair, and the hosts that the model of gossip follows.
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
@@ -14,6 +14,10 @@ const PAIRS: usize = 200_000;
 const OBSERVERS_MIN: usize = 16;
 /// With sampled bytes, no world has more pairs than one of so many nodes.
 const SAMPLED_NODES_MAX: usize = 250;
+/// Above this many hosts, the model follows only [`MODELLED_SAMPLE`] of them. Its cost per input grows with the cluster, so above
+/// [`PAIRS_NODES_MAX`] it follows a single host.
+const ALL_MODELLED_MAX: usize = 16;
+const MODELLED_SAMPLE: usize = 2;
 
 /// How many observers a sample of this scenario has; `None`: all nodes are observers.
 pub fn sample_len(datacenter: &Scenario) -> Option<usize> {
@@ -27,6 +31,16 @@ pub fn sample_len(datacenter: &Scenario) -> Option<usize> {
 fn len_of(scenario: &Scenario, nodes_max: usize, pairs: usize) -> Option<usize> {
     let members = scenario.members().len();
     (members > nodes_max).then(|| (pairs / members).max(OBSERVERS_MIN))
+}
+
+/// The hosts that the model follows.
+pub(super) fn draw_modelled(scenario: &Scenario, rng: &mut Rng) -> Vec<NodeIndex> {
+    let mut all = Vec::from_iter((0..).take(scenario.nodes.len()));
+    if all.len() > ALL_MODELLED_MAX {
+        rng.shuffle(&mut all);
+        all.truncate(if all.len() > PAIRS_NODES_MAX { 1 } else { MODELLED_SAMPLE });
+    }
+    all
 }
 
 #[derive(Debug)]

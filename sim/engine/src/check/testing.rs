@@ -69,7 +69,7 @@ impl Stand {
         let [scenario, real]: [&'static Scenario; 2] = ["", secret]
             .map(|keys| Box::leak(Box::new(Spec::of(&format!("{keys}\n{text}")))).root());
         let (invariants, (verdict, verdicts)) =
-            (Invariants::only(scenario, None, &|it| it == name), channel());
+            (Invariants::only(scenario, None, None, &|it| it == name), channel());
         let checker = Box::new(Misinformed { scenario, invariants, verdict });
         let mut world =
             monitor::start(Setup::new(real, 1, 0), &Options::unchecked(), Some(checker));
@@ -97,7 +97,7 @@ impl Stand {
     }
 
     fn of(name: &str, world: World<'static>, scenario: &'static Scenario) -> Self {
-        let invariants = Some(Invariants::only(scenario, None, &|it| it == name));
+        let invariants = Some(Invariants::only(scenario, None, None, &|it| it == name));
         let mut stand = Self { world, scenario, invariants, verdict: None, at: 0 };
         for node in 0..scenario.members_len() {
             stand.observe(node, &Fact::Started { life: 1, restored: None });

@@ -19,7 +19,6 @@ pub mod routes;
 mod run;
 pub mod statistic;
 mod summary;
-pub mod tally;
 pub(crate) mod traffic;
 
 pub use run::Run;

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use uwasa_sim_base::{PPM, count, quantile_among, seconds, sorted};
+use uwasa_sim_scenario::invariants::MODEL;
 use uwasa_sim_scenario::{Expect, ExpectKind, Nanos, Scenario};
 
 use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, Values};
@@ -268,6 +269,12 @@ impl Outcome {
     #[must_use]
     pub fn has_application(&self) -> bool {
         self.invariants.iter().any(|it| it.name == crate::check::PANIC)
+    }
+
+    /// Whether the model of gossip has run.
+    pub(crate) fn has_model(&self) -> bool {
+        !self.has_application()
+            && self.invariants.iter().any(|it| it.name == MODEL && !it.unchecked)
     }
 
     /// Judges `results` and their `values`, both in the order of the seeds.

@@ -190,6 +190,7 @@ impl<'a> PoolSummary<'a> {
         } else {
             Command::new("replay", source.file)
                 .flag("--seed", seed)
+                .switch("--model", self.outcome.has_model())
                 .sets("--set", source)
                 .to_string()
         }
@@ -198,7 +199,8 @@ impl<'a> PoolSummary<'a> {
     /// The `sim run` of these seeds, on the same programs if the runs were real.
     pub fn run_command(&self, source: Source<'_>, seeds: &[u64]) -> Command {
         let programs = self.real.iter().flat_map(|it| &it.paths);
-        let command = Command::of("run", source).seeds(seeds);
+        let command =
+            Command::of("run", source).seeds(seeds).switch("--model", self.outcome.has_model());
         programs.fold(command, |command, it| command.flag("--real", it.display()))
     }
 

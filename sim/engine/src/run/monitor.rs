@@ -56,6 +56,7 @@ pub fn start<'a>(
             Invariants::of(
                 datacenter,
                 options.plugin.and_then(|it| it.checkers(datacenter, &wanted)),
+                options.plugin.and_then(|it| it.model()),
                 &mut setup.sample_rng(),
             )
         }),

@@ -1,4 +1,4 @@
-//! How a run gets what the engine does not have: the servers, or a user's application.
+//! How a run gets what the engine does not have: the servers, the model of gossip, or a user's application.
 
 use std::fmt::Debug;
 use std::panic::RefUnwindSafe;
@@ -7,7 +7,7 @@ use serde::Serialize;
 use uwasa_sim_scenario::{Nanos, Scenario, ScenarioErrors, Spec};
 
 use super::Run;
-use crate::check::ServerCheckers;
+use crate::check::{GossipChecker, ServerCheckers};
 use crate::world::application::HostSoftware;
 use crate::world::guest::Guest;
 use crate::world::{Setup, World};
@@ -16,6 +16,11 @@ use crate::world::{Setup, World};
 pub trait Plugin: Debug + RefUnwindSafe + Sync {
     /// A user's application. Its invariants replace those of the protocol.
     fn guest(&self, _setup: &Setup<'_>) -> Option<Box<dyn Guest>> {
+        None
+    }
+
+    /// The checker of the invariant `protocol`, for one gossip pool. Without one, the results do not list that invariant.
+    fn model(&self) -> Option<Box<dyn GossipChecker>> {
         None
     }
 

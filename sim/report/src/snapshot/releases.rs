@@ -1,5 +1,7 @@
 //! Which lines of a snapshot the release that wrote a file did not have.
 
+use uwasa_sim_scenario::invariants::MODEL;
+
 /// The beginnings of the lines that 0.1.4, 0.1.5 and 0.1.6 have added.
 const ADDED: [&[&str]; 3] = [
     &[
@@ -21,8 +23,8 @@ const ADDED: [&[&str]; 3] = [
 ];
 /// 0.1.4 had this line only for some splits.
 const NEVER_DETECTED: &str = "split detected: never";
-/// The invariants that 0.1.4 has added.
-const ADDED_INVARIANTS: [&str; 2] = ["isolation", "protocol"];
+/// The invariant that 0.1.4 has added.
+const ADDED_INVARIANT: &str = "isolation";
 const NOT_EXERCISED: &str = "invariants not exercised: ";
 
 /// How many entries of [`ADDED`] a file's release had.
@@ -45,12 +47,14 @@ impl Release {
         ADDED.iter().skip(self.0).copied().flatten().any(|it| line.starts_with(it))
     }
 
-    /// The line without the invariants that this release did not have.
+    /// The line without the invariants that only one side may have. Before 0.3.0 every run had the model of gossip, and now only a
+    /// run with `--model` has it.
     pub(super) fn adapt(self, line: String) -> Option<String> {
-        let Some(names) = line.strip_prefix(NOT_EXERCISED).filter(|_| self.0 == 0) else {
+        let Some(names) = line.strip_prefix(NOT_EXERCISED) else {
             return Some(line);
         };
-        let names = Vec::from_iter(names.split(", ").filter(|it| !ADDED_INVARIANTS.contains(it)));
+        let is_compared = |name: &&str| *name != MODEL && (self.0 > 0 || *name != ADDED_INVARIANT);
+        let names = Vec::from_iter(names.split(", ").filter(is_compared));
         (!names.is_empty()).then(|| format!("{NOT_EXERCISED}{}", names.join(", ")))
     }
 }

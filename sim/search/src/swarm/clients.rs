@@ -14,7 +14,7 @@ const FIRST_KIND: u64 = 4_101;
 /// Added to the stream of a kind, for its load.
 const LOAD: u64 = 70_000;
 /// The service that runs on every host, if there are services.
-pub(super) const SERVICE: &str = "web";
+pub const SERVICE: &str = "web";
 
 /// A kind of client: its label, its chance in percent, its verb, and its read mode.
 const KINDS: [(&str, u32, &str, Option<&str>); 11] = [
@@ -32,7 +32,7 @@ const KINDS: [(&str, u32, &str, Option<&str>); 11] = [
 ];
 
 /// The `[[service]]` blocks, in half of the scenarios.
-pub(super) fn services(draws: &Draws, draft: &mut Draft) -> Vec<Table> {
+pub fn services(draws: &Draws, draft: &mut Draft) -> Vec<Table> {
     let mut dice = draws.of(SERVICES);
     if !dice.percent(50) {
         return Vec::new();
@@ -76,12 +76,7 @@ fn check(dice: &mut Dice, draft: &mut Draft) -> Value {
 }
 
 /// Clients that work from `at` to `until`.
-pub(super) fn draw(
-    draws: &Draws,
-    (at, until): (Nanos, Nanos),
-    has_services: bool,
-    draft: &mut Draft,
-) {
+pub fn draw(draws: &Draws, (at, until): (Nanos, Nanos), has_services: bool, draft: &mut Draft) {
     for (stream, (label, chance, verb, mode)) in (FIRST_KIND..).zip(KINDS) {
         let mut dice = draws.of(stream);
         let needs_service = matches!(verb, "watch_service" | "dns" | "health");

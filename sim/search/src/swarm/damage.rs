@@ -5,7 +5,7 @@ use toml::Value;
 use super::document::{Document, table, texts};
 
 /// Allows a second cluster if the scenario recovers one, or empties or cuts off enough servers to bootstrap one.
-pub(super) fn declare(document: &mut Document) {
+pub fn declare(document: &mut Document) {
     let Some(servers) = document.0.get("servers") else { return };
     let mut servers =
         servers.as_table().cloned().unwrap_or_else(|| table([("count", servers.clone())]));

@@ -58,7 +58,7 @@ impl Document {
     }
 
     /// The tables that hold faults and work: the document itself, then `wan` and each datacenter.
-    pub(crate) fn parts(&self) -> Vec<Self> {
+    pub fn parts(&self) -> Vec<Self> {
         let inner = self
             .0
             .get("wan")
@@ -69,7 +69,7 @@ impl Document {
     }
 
     /// The document in which `change` has edited each of its [`Self::parts`], given with its position.
-    pub(crate) fn with_parts(&self, change: impl Fn(usize, &mut Self)) -> Self {
+    pub fn with_parts(&self, change: impl Fn(usize, &mut Self)) -> Self {
         let mut parts = self.parts();
         parts.iter_mut().enumerate().for_each(|(index, part)| change(index, part));
         let (mut whole, mut inner) = (parts.remove(0), parts.into_iter().map(|part| part.0));
@@ -81,7 +81,7 @@ impl Document {
     }
 
     /// Lets all seeds share one draw of the random faults, unless the document decides that itself.
-    pub(crate) fn share_draws(&mut self) {
+    pub fn share_draws(&mut self) {
         if self.has_block("fault", &|it| it.contains_key("cycle")) {
             self.0.entry("draw_per_seed").or_insert_with(|| false.into());
         }
@@ -92,7 +92,7 @@ impl Document {
     /// - all seeds share one draw of the random faults;
     /// - a restarted process has lost its snapshot;
     /// - nodes have no coalescer.
-    pub(crate) fn with_plain_choices(&self) -> Self {
+    pub fn with_plain_choices(&self) -> Self {
         let keeps_snapshots = self.parts().iter().any(|it| {
             it.0.get("config").and_then(|it| it.get("snapshot")?.as_bool()) == Some(true)
         });
@@ -153,27 +153,27 @@ fn lines(pairs: &[(&String, &Value)], text: &mut String) {
 }
 
 /// A table of these pairs.
-pub(crate) fn table<const N: usize>(pairs: [(&str, Value); N]) -> Table {
+pub fn table<const N: usize>(pairs: [(&str, Value); N]) -> Table {
     pairs.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 /// A duration as scenarios write it.
-pub(crate) fn span(nanos: Nanos) -> Value {
+pub fn span(nanos: Nanos) -> Value {
     Value::String(format_duration(nanos))
 }
 
 /// A whole number.
-pub(crate) fn whole(number: u64) -> Value {
+pub fn whole(number: u64) -> Value {
     Value::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
 /// A share of so many millionths.
-pub(crate) fn share(ppm: u32) -> Value {
+pub fn share(ppm: u32) -> Value {
     Value::Float(f64::from(ppm) / 1_000_000.0)
 }
 
 /// A list of texts.
-pub(crate) fn texts<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Value {
+pub fn texts<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Value {
     Value::Array(all.into_iter().map(|text| Value::String(text.into())).collect())
 }
 

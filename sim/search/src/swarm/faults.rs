@@ -53,7 +53,7 @@ const KINDS: [(u64, Kind); 31] = [
     (51, ("fault small side", small_side)),
 ];
 
-pub(super) fn draw(draws: &Draws, shape: &Shape, draft: &mut Draft) {
+pub fn draw(draws: &Draws, shape: &Shape, draft: &mut Draft) {
     if !draws.of(SUBSET).percent(5) {
         draw_kinds(draws, KINDS, 18, shape, draft);
     }

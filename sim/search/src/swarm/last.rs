@@ -11,7 +11,7 @@ use super::shape::Shape;
 const STREAM: u64 = 3_001;
 
 /// Somebody goes for good when all else is over: nothing hides from the others that it does, or that it said so.
-pub(super) fn draw(draws: &Draws, shape: &Shape, draft: &mut Draft) {
+pub fn draw(draws: &Draws, shape: &Shape, draft: &mut Draft) {
     let mut dice = draws.of(STREAM);
     let (there, leaves) = (dice.percent(25), dice.percent(60));
     let at = draft.calm + dice.time(25 * SECOND, 30 * SECOND);

@@ -14,7 +14,7 @@ use super::document::{Document, span};
 use super::draft::{Draft, name};
 use super::draw::{Dice, Draws, SECOND};
 use super::shape::Shape;
-use super::{Due, Generated, damage, faults, federation, in_time, last};
+use super::{Due, Generated, damage, faults, in_time, last, wan};
 
 const ATTEMPTS: u64 = 7_801;
 const DATACENTER: u64 = 7_802;
@@ -83,7 +83,7 @@ impl Target {
         let mut document = self.document.clone();
         let mut struck = 0;
         if self.spec.wan.is_some() {
-            let mut faults = Value::from(federation::faults_for(draws, &self.spec, &mut labels));
+            let mut faults = Value::from(wan::faults_for(draws, &self.spec, &mut labels));
             rename(&mut faults, &|text| {
                 let (host, within) = text.split_once('.')?;
                 let datacenter = self.spec.datacenters.iter().find(|it| it.name == within)?;
@@ -95,7 +95,7 @@ impl Target {
                 wan.insert("fault".into(), faults);
             }
             // The file and the WAN come first among the parts.
-            (struck, end) = (2 + index, end.max(federation::DURATION_MIN));
+            (struck, end) = (2 + index, end.max(wan::DURATION_MIN));
         }
         let drawn = [("fault", in_time(faults)), ("work", in_time(works)), ("node", hosts)];
         let mut document = document.with_parts(|number, part| {
@@ -233,7 +233,8 @@ mod tests {
 
     use super::*;
 
-    const FILES: ConfigFiles = ConfigFiles { library: &LIBRARY, translator: None, sources: Vec::new() };
+    const FILES: ConfigFiles =
+        ConfigFiles { library: &LIBRARY, translator: None, sources: Vec::new() };
 
     #[test]
     fn the_key_for_the_removed_faults_does_not_change_the_drawn_ones() {

@@ -27,12 +27,19 @@ fn serf_compiles_no_catalog() {
     assert!(reached("consul").contains("raft"), "the search follows the workspace's packages");
 }
 
+#[test]
+fn the_tests_of_an_application_compile_no_command_line() {
+    assert!(!reached("sim/uwasa-test").contains("uwasa-sim-commands"));
+}
+
 /// Cargo rebuilds all that depends on these after an edit of a scenario, or a commit.
 #[test]
 fn only_programs_embed_the_scenarios_and_the_commit() {
     let below = reached("sim/commands")
         .into_iter()
         .chain(reached("sim/servers"))
+        .chain(reached("sim/lab"))
+        .chain(reached("sim/lab/model"))
         .chain(reached("sim/play"));
     assert_none(
         "hand it in",

@@ -114,8 +114,8 @@ fn the_engine_of_the_simulator_does_no_io() {
         "sim/engine/src/run/",
         "sim/servers/src/config_files/",
     ]);
-    let engine =
-        production_in(&["sim/engine/", "sim/servers/"]).filter(|source| !may_do_io(&source.path));
+    let engine = production_in(&["sim/engine/", "sim/lab/model/", "sim/servers/"])
+        .filter(|source| !may_do_io(&source.path));
     assert_none("the engine needs no file, thread, terminal or plot", engine.flat_map(io_uses));
 }
 

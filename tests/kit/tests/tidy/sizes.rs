@@ -12,7 +12,7 @@ const METHODS_MAX: [(&str, &[&str], usize); 6] = [
     ("Requests", &["consul/core/src/agent/"], 137),
     ("Node", &["core/src/"], 195),
     ("Serf", &["core/src/"], 181),
-    ("Process", &["sim/engine/src/check/model"], 184),
+    ("Process", &["sim/lab/model/"], 184),
     ("Cluster", &["sim/servers/src/"], 186),
 ];
 

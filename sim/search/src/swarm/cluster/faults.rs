@@ -15,10 +15,10 @@ const FIRST_HAZARD: u64 = 9_100;
 const FIRST_UPKEEP: u64 = 9_200;
 const BACKUP: &str = "nightly";
 /// A cut that outlasts the deadline of the `progress` checker.
-pub(super) const LONG_CUT: Nanos = 32 * SECOND;
+pub const LONG_CUT: Nanos = 32 * SECOND;
 
 /// A kind: its label, its chance in percent, the most times that it occurs, and what adds it if there is room.
-pub(super) type Kind = (&'static str, u32, u64, fn(&mut Dice, Size, &mut Draft) -> bool);
+pub type Kind = (&'static str, u32, u64, fn(&mut Dice, Size, &mut Draft) -> bool);
 
 /// Those that name hosts and end their processes come first, so that the others can see who is up.
 const KINDS: [Kind; 20] = [
@@ -44,7 +44,7 @@ const KINDS: [Kind; 20] = [
     ("fault service fails", 60, 3, fail_service),
 ];
 
-pub(super) fn draw(draws: &Draws, size: Size, has_services: bool, draft: &mut Draft) {
+pub fn draw(draws: &Draws, size: Size, has_services: bool, draft: &mut Draft) {
     let kinds = &KINDS[..KINDS.len() - usize::from(!has_services)];
     let hazards = (FIRST_HAZARD..).zip(&super::hazards::KINDS);
     let upkeep = (FIRST_UPKEEP..).zip(&super::upkeep::KINDS);
@@ -61,13 +61,13 @@ pub(super) fn draw(draws: &Draws, size: Size, has_services: bool, draft: &mut Dr
     }
 }
 
-pub(super) fn role(dice: &mut Dice, size: Size) -> Value {
+pub fn role(dice: &mut Dice, size: Size) -> Value {
     let role = dice.weighted(&[(6, "leader"), (3, "follower"), (1, "followers")]);
     if size.servers > 1 { role.into() } else { "leader".into() }
 }
 
 /// When a fault of `low` to `high` milliseconds begins and ends. The calm waits for one that is longer than the rest.
-pub(super) fn window(dice: &mut Dice, draft: &mut Draft, low: u64, high: u64) -> (Nanos, Nanos) {
+pub fn window(dice: &mut Dice, draft: &mut Draft, low: u64, high: u64) -> (Nanos, Nanos) {
     let length = dice.time(low * MILLISECOND, high * MILLISECOND);
     let at = draft.moment(dice, length);
     draft.calm = draft.calm.max(at + length);
@@ -75,11 +75,7 @@ pub(super) fn window(dice: &mut Dice, draft: &mut Draft, low: u64, high: u64) ->
 }
 
 /// Reserves hosts for a fault that ends their processes; `None` if one is not up all that time.
-pub(super) fn reserve(
-    draft: &mut Draft,
-    hosts: &[usize],
-    (at, until): (Nanos, Nanos),
-) -> Option<Value> {
+pub fn reserve(draft: &mut Draft, hosts: &[usize], (at, until): (Nanos, Nanos)) -> Option<Value> {
     hosts.iter().all(|host| draft.is_free(*host, at, until)).then(|| {
         draft.take(hosts, at, until);
         texts(hosts.iter().map(|host| name(*host)))
@@ -237,7 +233,7 @@ fn tear_after_cut(dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
 }
 
 /// Mostly an operator then replaces a server that refuses to start.
-pub(super) fn damage(key: &str, dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
+pub fn damage(key: &str, dice: &mut Dice, size: Size, draft: &mut Draft) -> bool {
     let (at, until) = window(dice, draft, 2_000, 6_000);
     let who = if size.servers > 1 { dice.pick(&["leader", "follower"]) } else { "leader" };
     draft.fault(at, [(key, who.into())]);

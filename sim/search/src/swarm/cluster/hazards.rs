@@ -9,7 +9,7 @@ use crate::swarm::document::{share, span, table, texts, whole};
 use crate::swarm::draft::{Draft, name};
 use crate::swarm::draw::{Dice, MILLISECOND, SECOND};
 
-pub(super) const KINDS: [Kind; 10] = [
+pub const KINDS: [Kind; 10] = [
     ("fault Raft messages late", 15, 1, late_messages),
     ("fault Raft thread busy", 10, 2, busy),
     ("fault disk slow", 10, 2, slow_disk),
@@ -24,18 +24,12 @@ pub(super) const KINDS: [Kind; 10] = [
     }),
 ];
 
-pub(super) fn all_servers(size: Size) -> Value {
+pub fn all_servers(size: Size) -> Value {
     texts((0..size.servers).map(name))
 }
 
 /// Clients on every server, and so on both sides of whatever happens, from `at` to `until`.
-pub(super) fn burst(
-    verb: &str,
-    every: Nanos,
-    (at, until): (Nanos, Nanos),
-    size: Size,
-    draft: &mut Draft,
-) {
+pub fn burst(verb: &str, every: Nanos, (at, until): (Nanos, Nanos), size: Size, draft: &mut Draft) {
     let (from, clients) = (all_servers(size), whole(size.servers as u64));
     let (key, until, every) = (texts(["k/a"]), span(until), span(every));
     draft.work(

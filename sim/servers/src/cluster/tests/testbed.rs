@@ -88,6 +88,7 @@ impl Testbed {
             invariants: Invariants::only(
                 spec.root(),
                 ServerPlugin.checkers(spec.root(), &wanted),
+                None,
                 &wanted,
             ),
             scenario,
