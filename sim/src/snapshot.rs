@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
-use uwasa_sim_engine::results::Summary;
-use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::run::memory::Footprint;
 use uwasa_sim_engine::run::runner::{Progress, run_seeds};
 use uwasa_sim_report::snapshot::file;
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::Timing;
 
 use crate::whole::WHOLE;
 

@@ -4,7 +4,11 @@ use super::Nanos;
 
 /// The values in ascending order.
 pub fn sorted(values: impl IntoIterator<Item = f64>) -> Vec<f64> {
-    let mut values: Vec<f64> = values.into_iter().collect();
+    sorted_vec(values.into_iter().collect())
+}
+
+/// This function is not generic, so the sort is compiled once, and is optimized for callers that are not.
+fn sorted_vec(mut values: Vec<f64>) -> Vec<f64> {
     values.sort_by(f64::total_cmp);
     values
 }

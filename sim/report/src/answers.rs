@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_sim_base::{counted, grouped, reached, seconds, trimmed};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{
     BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, Unit, is_repaired,
 };
 use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
-use uwasa_sim_engine::results::outcome::Quantiles;
 use uwasa_sim_engine::results::query_names::query_names;
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_scenario::{ExpectKind, FaultKind, Nanos, Scenario, Start, named};
+use uwasa_sim_summary::PoolSummary;
 
 use super::events::{Sending, sendings};
 use super::missing::{self, Returns, unlisted};

@@ -2,10 +2,10 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{grouped, reached, seconds};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::EventSpread;
 use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_scenario::Nanos;
+use uwasa_sim_summary::PoolSummary;
 
 /// One event of one seed.
 pub(super) struct Sending<'a> {

@@ -1,12 +1,12 @@
 //! What each expectation is about, which decides the unit of its figure and the chart that shows it.
 
 use uwasa_sim_base::{seconds, thousands, trimmed};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{Metric, Unit};
-use uwasa_sim_engine::results::outcome::ExpectOutcome;
 use uwasa_sim_scenario::{
     Expect, ExpectKind, FigureBound, Objective, Scenario, TrafficBound, WritesAgain,
 };
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::ExpectOutcome;
 
 const NO_DATA: &str = "no data";
 

@@ -4,9 +4,9 @@ pub(super) mod outages;
 
 use serde_json::json;
 use uwasa_sim_base::{counted, seconds, trimmed};
-use uwasa_sim_engine::results::outcome::{LONGEST, RouteFigures};
-use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_label, short};
+use uwasa_sim_summary::outcome::{LONGEST, RouteFigures};
+use uwasa_sim_summary::{PoolSummary, Summary};
 
 use super::facts::portable;
 use super::markup::{Page, escape};

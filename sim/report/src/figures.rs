@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use uwasa_sim_base::{counted, quantile, reached, seconds, sorted};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::{EventSpread, SeedResult};
 use uwasa_sim_scenario::named;
+use uwasa_sim_summary::PoolSummary;
 
 use super::answers::Topic;
 use super::axis::{Axis, round_up};

@@ -1,8 +1,8 @@
 //! The first screen: the verdict, the headline figures and the main chart. With servers it has a tab for each of several charts.
 
 use uwasa_sim_base::{counted, seconds, trimmed};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_scenario::short;
+use uwasa_sim_summary::PoolSummary;
 
 use super::answers::{self, Topic};
 use super::canvas::{self, Size};

@@ -1,10 +1,10 @@
 //! The first screen on synthetic runs: which answers it gives, which picture it shows.
 
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
-use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_scenario::{Nanos, Scenario, Spec};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::Timing;
 
 use super::answers::{self, Answer};
 use super::flags;

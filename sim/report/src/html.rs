@@ -1,8 +1,8 @@
 //! `report.html`: one self-contained page. Scripts draw only the recorded run.
 
 use uwasa_sim_base::{counted, trimmed};
-use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::outcome::{ExpectOutcome, Outcome};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::{ExpectOutcome, Outcome};
 
 use super::facts::{Facts, places};
 use super::figures::Figure;

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use uwasa_sim_base::{grouped, seconds};
 use uwasa_sim_engine::check::{Excuse, sample_len};
-use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::outcome::InvariantOutcome;
 use uwasa_sim_scenario::invariants::{INVARIANTS, Scope};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::InvariantOutcome;
 
 use super::markup::{Page, escape};
 

@@ -1,8 +1,8 @@
 //! Verdicts as JUnit XML, which CI servers show as test results.
 
 use uwasa_sim_base::nanos_text;
-use uwasa_sim_engine::results::Summary;
 use uwasa_sim_engine::results::real::NEEDS_INSIDE;
+use uwasa_sim_summary::Summary;
 
 use super::markup;
 

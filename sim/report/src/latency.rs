@@ -1,9 +1,9 @@
 //! The chart of how long the clients' requests took over time, in the seed that the report shows.
 
 use uwasa_sim_base::seconds;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::{Interval, Latencies};
 use uwasa_sim_scenario::{Measure, Nanos};
+use uwasa_sim_summary::PoolSummary;
 
 use super::axis::{Axis, round_up};
 use super::canvas::Color;

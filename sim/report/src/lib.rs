@@ -63,9 +63,10 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 use uwasa_sim_base::folder;
+use uwasa_sim_engine::results::history;
 use uwasa_sim_engine::results::history::document::HistoryError;
-use uwasa_sim_engine::results::outcome::WriteFigures;
-use uwasa_sim_engine::results::{PoolSummary, Summary, history};
+use uwasa_sim_summary::outcome::WriteFigures;
+use uwasa_sim_summary::{PoolSummary, Summary};
 
 pub use self::markup::Page;
 pub use self::rerun::Rerun;

@@ -2,10 +2,10 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, percent, seconds};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{FALSE_FAILURES, Metric, SERVER_PEAK, Unit};
-use uwasa_sim_engine::results::outcome::ExpectOutcome;
 use uwasa_sim_scenario::{ExpectKind, Measure, Scale};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::ExpectOutcome;
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Bar, Chart, Curve, Fill, Flag, Lane, Lanes, Mark, Stroke, VERMILLION};

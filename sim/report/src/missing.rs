@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, seconds, trimmed};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::{ConvergencePoint, SeedResult};
 use uwasa_sim_scenario::Nanos;
+use uwasa_sim_summary::PoolSummary;
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Chart, Curve, Stroke, VERMILLION};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::seconds;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::statistic::{Sample, Statistic};
+use uwasa_sim_summary::PoolSummary;
 
 /// Whether it happened in every seed, and so belongs to the answer.
 pub(super) fn is_usual(pool: &PoolSummary<'_>) -> bool {

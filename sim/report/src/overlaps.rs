@@ -5,10 +5,11 @@ use std::cmp::Reverse;
 use serde_json::{Value, json};
 use uwasa_core::collections::Order as _;
 use uwasa_sim_engine::check::holders::Cause;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::impact::{Impact, Overlap};
-use uwasa_sim_engine::results::outcome::{host_in_zone, length};
+use uwasa_sim_engine::results::words::length;
 use uwasa_sim_scenario::{Scenario, named};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::host_in_zone;
 
 use super::markup::Page;
 use super::servers::time;

@@ -3,9 +3,9 @@
 //! The report of `sim run --real` has these charts, and `sim overlay` draws them for measurements from a file.
 
 use uwasa_sim_base::{count, counted, quantile, quantile_among, seconds, sorted};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_scenario::Scenario;
+use uwasa_sim_summary::PoolSummary;
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Band, Chart, Curve, Stroke, VERMILLION};

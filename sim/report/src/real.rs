@@ -3,9 +3,9 @@
 mod anomaly;
 
 use uwasa_sim_base::{counted, thousands};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::Unit;
-use uwasa_sim_engine::results::real::{Comparison, RealRuns};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::real::{Comparison, RealRuns};
 
 use super::markup::Page;
 pub(super) use anomaly::style;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_scenario::{Command, Source};
+use uwasa_sim_summary::PoolSummary;
 
 use super::Configuration;
 use super::facts::portable_path;

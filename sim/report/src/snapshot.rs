@@ -9,9 +9,10 @@ use uwasa_core::text::shown;
 use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::metric_table::{BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk};
 use uwasa_sim_engine::results::metrics::impact::Reading;
-use uwasa_sim_engine::results::outcome::{ExpectOutcome, InvariantOutcome, Outcome, Quantiles};
-use uwasa_sim_engine::results::{PoolSummary, Summary};
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_scenario::{Measure, in_zone};
+use uwasa_sim_summary::outcome::{ExpectOutcome, InvariantOutcome, Outcome};
+use uwasa_sim_summary::{PoolSummary, Summary};
 
 use releases::Release;
 use settings::Settings;

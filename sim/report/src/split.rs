@@ -1,11 +1,12 @@
 //! The picture of a split: which groups of nodes see each other over time, beside the true network.
 
 use uwasa_core::collections::Order as _;
+use uwasa_core::time::SECOND;
 use uwasa_sim_base::{counted, grouped, seconds, trimmed};
 use uwasa_sim_engine::check::oracle::groups;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::{Progress, Split, SplitHistory, SplitPoint};
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario, named};
+use uwasa_sim_summary::PoolSummary;
 
 use super::axis::Axis;
 use super::chart::{
@@ -14,7 +15,6 @@ use super::chart::{
 use super::facts::Facts;
 use super::figures::Figure;
 use super::flags;
-use uwasa_core::time::SECOND;
 
 pub(super) const STEM: &str = "split";
 const TITLE: &str = "Which groups see each other";

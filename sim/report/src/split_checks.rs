@@ -4,12 +4,12 @@ pub(super) mod page;
 mod sides;
 
 use uwasa_sim_base::{counted, seconds, sorted};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::cut_events::{CutEvent, cut_events};
 use uwasa_sim_engine::results::metric_table::is_repaired;
 use uwasa_sim_engine::results::metrics::{Progress, Split};
 use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_scenario::Nanos;
+use uwasa_sim_summary::PoolSummary;
 
 use sides::{SideName, Sides};
 

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Serialize, Serializer};
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::{count, reached, seconds};
+use uwasa_sim_engine::check::sample_len;
+use uwasa_sim_engine::results::analytic;
 use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, BYTES, CONVERGED_AT, FALSE_FAILURES, LAST_FAULT, Metric,
     RECOVERY, walk,
@@ -13,14 +15,13 @@ use uwasa_sim_engine::results::metrics::impact::{self, Impact, LostLock};
 use uwasa_sim_engine::results::metrics::{
     CoordinateSample, Departure, EventSpread, Membership, QuerySpread, Replies, SeedResult, Totals,
 };
-use uwasa_sim_engine::results::outcome::RequestFigures;
-use uwasa_sim_engine::results::{PoolSummary, analytic};
 use uwasa_sim_scenario::{Measure, Scenario};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::RequestFigures;
 
 use super::Configuration;
 use super::facts::{Facts, places, portable};
 use super::servers::time;
-use uwasa_sim_engine::check::sample_len;
 
 /// Version of the file's layout: raised whenever a reader of an older one would misread it. What only some runs have,
 /// `coordinates` and `queries`, is left out of the others.

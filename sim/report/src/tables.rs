@@ -1,15 +1,16 @@
 //! The tables of the page: key numbers over seeds, totals, seed by seed.
 
 use uwasa_sim_base::{count, counted, grouped, reached, seconds, thousands, trimmed};
+use uwasa_sim_engine::results::analytic;
 use uwasa_sim_engine::results::metric_table::{
     BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, RECOVERY, RTT_ERROR, SPLIT_DETECTED, walk,
 };
 use uwasa_sim_engine::results::metrics::SeedResult;
-use uwasa_sim_engine::results::outcome::{Outcome, WHOLE_AGAIN};
 use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_engine::results::statistic::Statistic;
-use uwasa_sim_engine::results::{PoolSummary, analytic};
 use uwasa_sim_scenario::{Scenario, Start};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::{Outcome, WHOLE_AGAIN};
 
 use super::facts::Facts;
 use super::markup::{Page, escape};

@@ -12,9 +12,10 @@ mod splits;
 mod verdict;
 
 use uwasa_sim_base::{counted, real_time};
-use uwasa_sim_engine::results::outcome::{Note, Outcome, RouteFigures};
-use uwasa_sim_engine::results::{PoolSummary, Summary, mass_failures};
+use uwasa_sim_engine::results::mass_failures;
 use uwasa_sim_scenario::format_duration;
+use uwasa_sim_summary::outcome::{Note, Outcome, RouteFigures};
+use uwasa_sim_summary::{PoolSummary, Summary};
 
 use super::real;
 use super::silence::Silence;

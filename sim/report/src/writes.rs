@@ -1,7 +1,8 @@
 //! Leader failover: its headline figures and its chart.
 
 use uwasa_sim_base::{grouped, seconds, sorted, thousands};
-use uwasa_sim_engine::results::outcome::{Quantiles, WriteFigures};
+use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_summary::outcome::WriteFigures;
 
 use super::answers::Answer;
 use super::axis::{Axis, round_up};

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::grouped;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{BY_DEGRADED, Metric, OWN_SIDE};
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_scenario::{FaultKind, NodeIndex};
+use uwasa_sim_summary::PoolSummary;
 
 use crate::accused::names;
 use crate::markup::Page;

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::history::locks;
 use uwasa_sim_engine::results::metrics::impact::{LostLock, Outage, Reading};
-use uwasa_sim_engine::results::outcome::{
-    LONGEST, RequestFigures, WriteFigures, ZoneFigures, host_in_zone, length,
-};
+use uwasa_sim_engine::results::words::length;
 use uwasa_sim_scenario::{Measure, Scale, Scenario, named};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::{
+    LONGEST, RequestFigures, WriteFigures, ZoneFigures, host_in_zone,
+};
 
 use super::axis::Axis;
 use super::chart::{

@@ -7,13 +7,13 @@ use uwasa_core::config::Options;
 use uwasa_core::tags::Tags;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_engine::net::topology::Topology;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metrics::SeedResult;
-use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_scenario::{
     Degradation, Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network,
     NodeIndex, NodeSpec, OnDisk, Scenario, Spec, Start, Work, WorkKind,
 };
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::Timing;
 
 use crate::harness::{run, run_pool, start};
 

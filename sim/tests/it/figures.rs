@@ -4,12 +4,12 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use uwasa_sim_engine::results::Summary;
-use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::run::run;
 use uwasa_sim_report::snapshot::difference;
 use uwasa_sim_report::terminal::{self, Style};
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::Timing;
 
 use crate::harness::options;
 use crate::program::{folder, sim, text};

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use uwasa_core::config::{Config, Options, TimerPhase};
 use uwasa_core::trace::MemberState;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::analytic::{DetectionFloor, RandomPhase};
 use uwasa_sim_engine::results::metrics::{
     ConvergencePoint, CoordinateErrors, CoordinateSample, Departure, EventSpread, FalseFailure,
     QuerySpread, Replies, SeedResult, Totals, Verdict,
 };
-use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_report::save_pool;
 use uwasa_sim_scenario::{
     Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network, NodeSpec,
     OnDisk, Scenario, Start, Work, WorkKind,
 };
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::Timing;
 
 const SECOND: Nanos = 1_000_000_000;
 

@@ -15,8 +15,7 @@ use uwasa_sim_scenario::Spec;
 use uwasa_sim_search::swarm::Bounds;
 use uwasa_testkit::campaign;
 
-use crate::harness::options;
-use crate::harness::PLUGIN;
+use crate::harness::{PLUGIN, options};
 
 const KEY: &str = "encrypt = 'AAECAwQFBgcICQoLDA0ODw=='";
 const OTHER_KEY: &str = "'EBESExQVFhcYGRobHB0eHw=='";

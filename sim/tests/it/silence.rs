@@ -1,12 +1,12 @@
 //! The line that says how long a host may be silent, held against simulated pauses, cuts and crashes.
 
 use uwasa_sim_base::{seconds, sorted};
-use uwasa_sim_engine::results::Summary;
 use uwasa_sim_engine::results::metric_table::FLAPS;
-use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_engine::run::run;
 use uwasa_sim_report::silence::Silence;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::Timing;
 
 use crate::harness::options;
 use crate::program::{folder, sim, text};

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use uwasa_app::Application;
 use uwasa_sim_base::counted;
-use uwasa_sim_engine::results::outcome::Timing;
-use uwasa_sim_engine::results::{Summary, history};
+use uwasa_sim_engine::results::history;
 use uwasa_sim_engine::run::memory::Footprint;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::runner::{Progress, run_seeds};
@@ -22,6 +21,8 @@ use uwasa_sim_search::swarm::application::ApplicationTarget;
 use uwasa_sim_search::swarm::campaign::{Broken, Campaign, Limit};
 use uwasa_sim_search::swarm::document::Document;
 use uwasa_sim_search::swarm::trial::REPLAY;
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::Timing;
 
 use crate::design::Design;
 use crate::journal::Journal;

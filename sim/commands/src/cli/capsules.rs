@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use uwasa_sim_engine::results::outcome::Outcome;
-use uwasa_sim_engine::results::{PoolSummary, Summary};
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_report::RERUN;
 use uwasa_sim_scenario::config_files::Configured;
 use uwasa_sim_search::capsule::Capsule;
 use uwasa_sim_search::swarm::document::Document;
 use uwasa_sim_search::swarm::trial::{Failure, Trial, run_text};
+use uwasa_sim_summary::outcome::Outcome;
+use uwasa_sim_summary::{PoolSummary, Summary};
 
 use super::shrink;
 

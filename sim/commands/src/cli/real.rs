@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use uwasa_sim_engine::results::outcome::{Note, Timing};
-use uwasa_sim_engine::results::{Run, Summary};
+use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::run::real::{RealRunner, RealScenario};
 use uwasa_sim_scenario::Spec;
 use uwasa_sim_scenario::config_files::Configured;
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::{Note, Timing};
 
 use super::simulate::Batch;
 use super::{Console, Exit, progress};

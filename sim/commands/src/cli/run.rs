@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::{Value, json, to_value};
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::folder;
-use uwasa_sim_engine::results::{PoolSummary, Summary, history};
+use uwasa_sim_engine::results::history;
 use uwasa_sim_engine::run;
 use uwasa_sim_engine::run::real::RealScenario;
 use uwasa_sim_report as report;
@@ -17,6 +17,7 @@ use uwasa_sim_report::terminal::{Row, Text, Tone, labelled};
 use uwasa_sim_report::{snapshot, terminal};
 use uwasa_sim_scenario::config_files::{Account, Configured};
 use uwasa_sim_scenario::{Spec, parse_seeds};
+use uwasa_sim_summary::{PoolSummary, Summary};
 
 use super::ci::{JunitFlag, Snapshot, SnapshotFlags};
 use super::real::{self, RealBatch};

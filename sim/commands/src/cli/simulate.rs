@@ -5,13 +5,13 @@ use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use uwasa_sim_base::counted;
-use uwasa_sim_engine::results::Summary;
-use uwasa_sim_engine::results::outcome::{Note, Timing};
 use uwasa_sim_engine::run::Run;
 use uwasa_sim_engine::run::memory::{Footprint, least_bytes};
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::runner::run_seeds;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::{Note, Timing};
 
 use super::{Console, Exit, memory, progress};
 

@@ -14,7 +14,7 @@ use uwasa_core::rng::Rng;
 use uwasa_sim_base::count;
 use uwasa_sim_base::statistics::bootstrap_means;
 use uwasa_sim_engine::results::metric_table::Unit;
-use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_engine::results::statistic::Quantiles;
 
 use crate::study::sweep::{Name, Series};
 

@@ -11,13 +11,13 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::trace::{MemberState, MemberStatus};
+use uwasa_sim_base::{PPM, nanos_text, quota};
+use uwasa_sim_scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
 
 use crate::check::oracle::{Asked, Gone, NodeSet, Oracle, Reach, Sent};
 use crate::results::member_lists::MemberLists;
 use crate::results::metrics::Verdict;
-use crate::results::outcome::state_word;
-use uwasa_sim_base::{PPM, nanos_text, quota};
-use uwasa_sim_scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
+use crate::results::words::state_word;
 
 pub use writes::judge_servers;
 

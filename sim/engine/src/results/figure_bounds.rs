@@ -5,8 +5,9 @@ use uwasa_sim_scenario::{FigureBound, Scenario};
 
 use super::metric_table::{Metric, Values};
 use super::metrics::{SeedResult, Verdict};
-use super::outcome::{Quantiles, figure};
 use super::statistic::Sample;
+use crate::results::statistic::Quantiles;
+use crate::results::words::figure;
 
 fn amount(value: f64, metric: &Metric) -> String {
     trimmed(value, 4) + metric.unit.suffix()
@@ -27,7 +28,7 @@ pub fn judge(pool: &Scenario, run: &mut SeedResult) {
 }
 
 /// What a bound demands, in words.
-pub(super) fn in_words(bound: &FigureBound) -> String {
+pub fn in_words(bound: &FigureBound) -> String {
     let metric = Metric::named(bound.name);
     let limits = [("least", bound.at_least), ("most", bound.at_most)];
     let limits = limits
@@ -37,7 +38,7 @@ pub(super) fn in_words(bound: &FigureBound) -> String {
 }
 
 /// The figure of expectation number `index` over the seeds, in words and as numbers.
-pub(super) fn measure(
+pub fn measure(
     bound: &FigureBound,
     index: usize,
     results: &[SeedResult],

@@ -24,7 +24,7 @@ pub use crate::check::oracle::measurements::{
 pub use crate::check::{Invariant, Standing, Violation};
 pub use crate::totals::Totals;
 pub use latencies::{Interval, Latencies};
-pub(crate) use requests::Requests;
+pub use requests::Requests;
 pub use route::Route;
 pub use writes::Writes;
 

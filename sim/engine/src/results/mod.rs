@@ -1,4 +1,4 @@
-//! What a run measured: metrics, history, expectations, and the verdict over all seeds.
+//! What a run measured: metrics, history and expectations. `sim/summary` has the verdict over all seeds.
 
 pub mod analytic;
 pub(crate) mod availability;
@@ -12,14 +12,12 @@ pub(crate) mod member_lists;
 pub mod metric_table;
 pub mod metrics;
 pub(crate) mod notes;
-pub mod outcome;
 pub mod query_names;
 pub mod real;
 pub mod routes;
 mod run;
 pub mod statistic;
-mod summary;
-pub(crate) mod traffic;
+pub mod traffic;
+pub mod words;
 
 pub use run::Run;
-pub use summary::{PoolSummary, Summary};

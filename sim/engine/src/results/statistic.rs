@@ -1,8 +1,60 @@
 //! A statistic that covers every case, or says how many it lacks.
 
-use uwasa_sim_base::{grouped, thousands};
+use serde::Serialize;
+use uwasa_sim_base::{grouped, quantile_among, sorted, thousands};
 
-use super::outcome::Quantiles;
+/// Quantiles of one number over seeds. A seed in which the thing never happened counts as later than any other, so a
+/// quantile is `None` when that share of seeds did not get there.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Quantiles {
+    /// Seeds that contributed.
+    pub seeds: usize,
+    /// Seeds in which it never happened.
+    pub never: usize,
+    /// Smallest.
+    pub min: Option<f64>,
+    /// Median.
+    pub median: Option<f64>,
+    /// 90th percentile.
+    pub p90: Option<f64>,
+    /// 99th percentile.
+    pub p99: Option<f64>,
+    /// Largest.
+    pub max: Option<f64>,
+}
+
+impl Quantiles {
+    /// Nearest-rank quantiles: every figure is one that some seed really had.
+    #[must_use]
+    pub fn of(values: impl IntoIterator<Item = Option<f64>>) -> Self {
+        let all: Vec<Option<f64>> = values.into_iter().collect();
+        let known = sorted(all.iter().flatten().copied());
+        let at = |percent: usize| quantile_among(&known, all.len(), 10 * percent);
+        Self {
+            seeds: all.len(),
+            never: all.len() - known.len(),
+            min: at(0),
+            median: at(50),
+            p90: at(90),
+            p99: at(99),
+            max: at(100),
+        }
+    }
+
+    /// The same in another unit.
+    #[must_use]
+    pub fn scaled(&self, factor: f64) -> Self {
+        let scale = |value: Option<f64>| value.map(|value| factor * value);
+        Self {
+            min: scale(self.min),
+            median: scale(self.median),
+            p90: scale(self.p90),
+            p99: scale(self.p99),
+            max: scale(self.max),
+            ..*self
+        }
+    }
+}
 
 /// One case of a figure. Unlike an `Option`, it cannot be flattened away.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -5,7 +5,6 @@ use uwasa_sim_scenario::{Nanos, Scenario, TrafficBound};
 
 use super::metric_table::SERVER_PEAK;
 use super::metrics::Verdict;
-use super::outcome::{ExpectOutcome, Quantiles};
 use crate::observer::{Protocol, Sent};
 
 #[derive(Clone, Debug)]
@@ -67,7 +66,7 @@ impl Traffic {
     }
 
     /// For each second, the most that one server sent in it.
-    pub(super) fn peaks(&self) -> Vec<u64> {
+    pub fn peaks(&self) -> Vec<u64> {
         let seconds = self.servers.iter().map(Vec::len).max().unwrap_or(0);
         let peak = |second| self.servers.iter().filter_map(|it| it.get(second).copied()).max();
         (0..seconds).map(|second| peak(second).unwrap_or(0)).collect()
@@ -80,19 +79,9 @@ impl Traffic {
 }
 
 /// Whether an expectation bounds what a server sends in one second.
-pub(super) fn is_bounded(pool: &Scenario) -> bool {
+pub fn is_bounded(pool: &Scenario) -> bool {
     pool.servers().is_some_and(|it| !it.traffic_bounds.is_empty())
         || pool.expects.iter().filter_map(|it| it.figure()).any(|it| it.name == SERVER_PEAK.key)
-}
-
-/// Gives each `server_traffic` its peak over the seeds, for which a verdict has no field.
-pub(super) fn add_figures(pool: &Scenario, peaks: &[Vec<u64>], expects: &mut [ExpectOutcome]) {
-    let bounds = pool.servers().map_or(&[][..], |it| &it.traffic_bounds);
-    let first = pool.expectations() - bounds.len();
-    for (bound, expect) in bounds.iter().zip(&mut expects[first..]) {
-        let peak = |seed: &Vec<u64>| Some(bound.peak(seed) as f64);
-        expect.figures = Some(Quantiles::of(peaks.iter().map(peak))).filter(|it| it.seeds > 0);
-    }
 }
 
 fn add_at(series: &mut Vec<u64>, second: usize, bytes: u64) {

@@ -2,8 +2,8 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{Nanos, seconds};
-use uwasa_sim_engine::results::Summary;
-use uwasa_sim_engine::results::outcome::length;
+use uwasa_sim_engine::results::words::length;
+use uwasa_sim_summary::Summary;
 
 use crate::axis::Axis;
 use crate::chart::{Bar, Chart, Fill, Lane, Lanes, VERMILLION};

@@ -1,7 +1,8 @@
 //! Shows the calls of a real run that violate linearizability: as a list in the terminal, and on a time line in the page.
 
 use uwasa_sim_base::counted;
-use uwasa_sim_engine::results::real::{AnomalousCall, Anomaly, RealRuns};
+use uwasa_sim_engine::results::real::{AnomalousCall, Anomaly};
+use uwasa_sim_summary::real::RealRuns;
 
 use crate::markup::Page;
 

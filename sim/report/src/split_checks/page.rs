@@ -1,7 +1,7 @@
 //! The split checks on the first screen of the page.
 
 use uwasa_sim_base::{counted, grouped};
-use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_summary::PoolSummary;
 
 use super::{Check, Checks, Reading, SideName};
 use crate::events::sendings;

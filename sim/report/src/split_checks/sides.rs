@@ -1,10 +1,10 @@
 //! Which sides of different splits are the same side. A side is known by its rank: the smallest comes first.
 
 use uwasa_core::collections::Order as _;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::cut_events::{CutEvent, cut_events};
 use uwasa_sim_engine::results::metrics::{Progress, Side, Split};
 use uwasa_sim_scenario::{Scenario, named};
+use uwasa_sim_summary::PoolSummary;
 
 use super::Reading;
 

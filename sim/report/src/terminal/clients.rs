@@ -1,9 +1,9 @@
 //! What the clients of servers experienced, for the terminal.
 
 use uwasa_sim_base::thousands;
-use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::outcome::{LONGEST, RequestFigures, ZoneFigures, host_in_zone};
 use uwasa_sim_scenario::{Measure, Scale};
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::{LONGEST, RequestFigures, ZoneFigures, host_in_zone};
 
 use super::figures::{median, times};
 use super::{ROWS_SHOWN, Row, Text, Tone, labelled};

@@ -1,9 +1,9 @@
 //! The expectations of one datacenter. A terminal shows them as a table, and a pipe as two lines each.
 
 use uwasa_sim_base::{counted, percent};
-use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::outcome::ExpectOutcome;
 use uwasa_sim_scenario::ONE_SEED_PPM;
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::ExpectOutcome;
 
 use super::{Row, Text, Tone, one_line};
 use crate::expectations::Subject;

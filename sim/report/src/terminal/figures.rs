@@ -2,17 +2,17 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{counted, grouped, reached, seconds};
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::metric_table::{
     BYTE_RATE, FLAPS, LAST_FAULT, LATE_VERDICTS, Metric, OWN_SIDE, QUERY_ACKS, QUERY_RESPONSES,
     RECOVERY, SPLIT_DELIVERED, SPLIT_NOTICED, UNDETECTED, UNMERGED, is_repaired, walk,
 };
-use uwasa_sim_engine::results::outcome::{
-    CoordinateFigures, DepartureFigures, EventFigures, Quantiles, figure,
-};
 use uwasa_sim_engine::results::query_names::query_names;
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_engine::results::statistic::{Sample, Statistic};
+use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_scenario::ExpectKind;
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::{CoordinateFigures, DepartureFigures, EventFigures};
 
 use super::{ROWS_SHOWN, Row, labelled, splits};
 use crate::wrong_verdicts::WrongVerdicts;

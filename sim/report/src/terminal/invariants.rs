@@ -1,8 +1,8 @@
 //! The invariants of a run: one line if all held, and what broke them otherwise.
 
 use uwasa_sim_base::{counted, nanos_text};
-use uwasa_sim_engine::results::PoolSummary;
-use uwasa_sim_engine::results::outcome::InvariantOutcome;
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::InvariantOutcome;
 
 use super::{Row, Text, Tone};
 

@@ -1,6 +1,6 @@
 //! What the sides of a split did, check by check.
 
-use uwasa_sim_engine::results::PoolSummary;
+use uwasa_sim_summary::PoolSummary;
 
 use super::{Row, Text, Tone, labelled};
 use crate::split_checks::{Check, Checks, Reading, delivered_on_all_paths, timed};

@@ -1,7 +1,7 @@
 //! The last line of `sim run`.
 
 use uwasa_sim_base::counted;
-use uwasa_sim_engine::results::Summary;
+use uwasa_sim_summary::Summary;
 
 use super::{Text, Tone};
 use crate::events::sendings;

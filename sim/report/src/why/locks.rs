@@ -3,7 +3,7 @@
 use uwasa_sim_base::last_micro;
 use uwasa_sim_engine::results::history::locks::{Tenure, tenures};
 use uwasa_sim_engine::results::metrics::impact::{LostLock, SessionCause};
-use uwasa_sim_engine::results::outcome::length;
+use uwasa_sim_engine::results::words::length;
 use uwasa_sim_scenario::in_zone;
 
 use super::Line;

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use uwasa_sim_base::last_micro;
 use uwasa_sim_engine::results::metrics::impact::Outage;
 use uwasa_sim_engine::results::metrics::servers::{Change, Event, Status};
-use uwasa_sim_engine::results::outcome::length;
+use uwasa_sim_engine::results::words::length;
 use uwasa_sim_scenario::in_zone;
 
 use super::Line;

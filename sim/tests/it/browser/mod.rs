@@ -4,16 +4,16 @@ mod page;
 
 use std::path::{Path, PathBuf};
 
-use page::Page;
 use serde_json::json;
-use uwasa_sim_engine::results::PoolSummary;
 use uwasa_sim_engine::results::history::{Document, LIMIT};
-use uwasa_sim_engine::results::outcome::Timing;
 use uwasa_sim_report::save_pool;
 use uwasa_sim_report::why::Why;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::outcome::Timing;
 
 use crate::harness::{load, record};
+use page::Page;
 
 const FIVE: &str = r#"
 title = "Five nodes"

@@ -2,7 +2,7 @@
 
 use uwasa_sim_base::counted;
 use uwasa_sim_engine::results::metric_table::{RECOVERY, Unit};
-use uwasa_sim_engine::results::outcome::figure;
+use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_report::terminal::{Row, Text, Tone};
 
 use super::super::findings;

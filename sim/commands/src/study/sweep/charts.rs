@@ -1,7 +1,8 @@
 //! The pictures that a sweep writes as files: the seeds that passed, the main times, and the figures that were asked for.
 
 use uwasa_sim_base::{count, counted};
-use uwasa_sim_engine::results::outcome::{Quantiles, figure};
+use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_report::plot::{Axis, Heat, Line, Plot, Shade, Stroke};
 
 use super::across::{Across, Lines};

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 use uwasa_sim_base::seconds;
 use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::results::metrics::Writes;
-use uwasa_sim_engine::results::outcome::RouteFigures;
 use uwasa_sim_scenario::{Measure, Spec};
+use uwasa_sim_summary::outcome::RouteFigures;
 
 /// The figures of a run with servers. Rows of older sweeps lack them.
 #[derive(Serialize, Deserialize)]

@@ -1,11 +1,12 @@
 //! What a row keeps of the scenario's expectations. `sim merge` has no scenario, so the rows must describe them.
 
 use serde::{Deserialize, Serialize};
+use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::results::metric_table::Unit;
-use uwasa_sim_engine::results::outcome::{ExpectOutcome, Timing};
-use uwasa_sim_engine::results::{Run, Summary};
 use uwasa_sim_report::expectations::Subject;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::{ExpectOutcome, Timing};
 
 /// One expectation in one run. Whether it held is in the row's `verdicts`, at the same position.
 #[derive(Serialize, Deserialize)]

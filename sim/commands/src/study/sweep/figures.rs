@@ -5,7 +5,7 @@ use uwasa_sim_base::count;
 use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILED, FALSE_FAILURES, RECOVERY, Unit,
 };
-use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_report::expectations::brief;
 use uwasa_sim_scenario::{Measure, NO_REGION, Scale, in_zone};
 

@@ -3,8 +3,9 @@
 
 use serde_json::{Value, json};
 use uwasa_sim_base::{PPM, count, counted};
-use uwasa_sim_engine::results::outcome::{Quantiles, misses_allowed};
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_report::expectations::brief;
+use uwasa_sim_summary::outcome::misses_allowed;
 
 use super::expectations::Limits;
 use super::row::RunRow;

@@ -5,7 +5,7 @@ use uwasa_sim_engine::results::metric_table::{
     FALSE_FAILURES, OWN_SIDE, RECOVERY, SPLIT_DELIVERED, SPLIT_DETECTED, SPLIT_MERGED,
     SPLIT_NOTICED, Unit,
 };
-use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_report::Rerun;
 use uwasa_sim_report::plot::Shade;
 

@@ -2,7 +2,7 @@
 
 use uwasa_sim_base::{count, sorted};
 use uwasa_sim_engine::results::metric_table::Unit;
-use uwasa_sim_engine::results::outcome::Quantiles;
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_report::expectations::brief;
 use uwasa_sim_report::plot::{Area, Axis, Heat, Line, Plot, Shade, Stroke};
 use uwasa_sim_report::{Page, ReportError};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_sim_base::csv;
-use uwasa_sim_engine::results::Summary;
 use uwasa_sim_engine::results::metric_table::Unit;
+use uwasa_sim_summary::Summary;
 
 use super::row::{PoolRow, RunRow};
 use super::series::{Collector, MEMBERS_SEEN, Series, is_more_better};

@@ -4,9 +4,11 @@ use uwasa_sim_base::csv;
 use uwasa_sim_engine::results::metric_table::{
     BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk,
 };
-use uwasa_sim_engine::results::outcome::{LONGEST, Quantiles, WHOLE_AGAIN, figure};
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_engine::results::statistic::Statistic;
+use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_scenario::Measure;
+use uwasa_sim_summary::outcome::{LONGEST, WHOLE_AGAIN};
 
 use super::charts::Score;
 use super::goals::Goals;

@@ -8,10 +8,10 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_base::{PPM, count, parallel, seconds};
 use uwasa_sim_engine::results::metric_table::{FLAPS, Metric};
-use uwasa_sim_engine::results::outcome::misses_allowed;
 use uwasa_sim_engine::run::runner::{Progress, RunError};
 use uwasa_sim_report::silence::Silence;
 use uwasa_sim_scenario::{ExpectKind, ScenarioErrors};
+use uwasa_sim_summary::outcome::misses_allowed;
 
 use super::Question;
 use super::knobs::{Choice, Space};

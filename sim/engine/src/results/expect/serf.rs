@@ -12,7 +12,7 @@ use uwasa_sim_scenario::{Nanos, NodeIndex};
 use super::{Evidence, Views, nanos_text, needed};
 use crate::check::oracle::{Asked, Reach};
 use crate::results::metrics::Verdict;
-use crate::results::outcome::status_word;
+use crate::results::words::status_word;
 
 pub(super) fn judge_query(
     asked: &Asked,

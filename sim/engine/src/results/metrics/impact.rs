@@ -41,7 +41,7 @@ pub struct Zone {
     /// Those that had an outage.
     pub(crate) affected: u64,
     /// By the measure of their latency.
-    pub(crate) requests: BTreeMap<Measure, Requests>,
+    pub requests: BTreeMap<Measure, Requests>,
     /// By service, the fewest passing instances that a watcher saw.
     pub(crate) fewest_instances: BTreeMap<String, u64>,
     /// The measures of outages and locks for which its clients never had a result, such as wrong answers without any answer.
@@ -222,7 +222,7 @@ impl Impact {
     }
 
     /// The value that an objective bounds.
-    pub(crate) fn reading_for(&self, objective: &Objective) -> Reading {
+    pub fn reading_for(&self, objective: &Objective) -> Reading {
         let Objective { measure, zone, subject, quantile_ppm, .. } = objective;
         if measure.scale() == Scale::Latency {
             return self.latency(*measure, zone.as_deref(), *quantile_ppm);

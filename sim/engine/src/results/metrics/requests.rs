@@ -5,9 +5,9 @@ use uwasa_sim_base::PPM;
 use uwasa_sim_scenario::Measure;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Requests {
-    pub(crate) count: u64,
-    pub(crate) failed: u64,
+pub struct Requests {
+    pub count: u64,
+    pub failed: u64,
     /// Microseconds, rounded up to three digits, in ascending order; with how often each occurred.
     latencies: Vec<(u64, u64)>,
 }
@@ -30,7 +30,7 @@ impl Requests {
         }
     }
 
-    pub(crate) fn merged<'a>(parts: impl Iterator<Item = &'a Self>) -> Self {
+    pub fn merged<'a>(parts: impl Iterator<Item = &'a Self>) -> Self {
         let mut all = Self::default();
         for part in parts {
             all.count += part.count;
@@ -41,7 +41,7 @@ impl Requests {
     }
 
     /// A quantile of the latency under this measure. `None`: no request succeeded, and the time until an error is no latency.
-    pub(crate) fn latency(&self, measure: Measure, ppm: u32) -> Option<u64> {
+    pub fn latency(&self, measure: Measure, ppm: u32) -> Option<u64> {
         // An update that has failed at first has a time only if it was delivered in the end.
         self.quantile(ppm).filter(|_| self.failed < self.count || measure == Measure::WatchLatency)
     }

@@ -22,7 +22,7 @@ pub struct Route {
     /// That was so although a cut had ended since its first failure, so `recovery` leaves out the worst case.
     pub never_recovered: bool,
     /// The periods in which any client had an outage, in order.
-    pub(crate) periods: Vec<(Nanos, Nanos)>,
+    pub periods: Vec<(Nanos, Nanos)>,
 }
 
 impl Route {

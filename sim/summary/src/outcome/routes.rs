@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 use uwasa_sim_base::seconds;
+use uwasa_sim_engine::results::metrics::Route;
+use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_scenario::{Nanos, RemoteClients, Scenario, named};
-
-use super::{Quantiles, figure};
-use crate::results::metrics::Route;
 
 /// One group of clients that ask other datacenters. Each figure is over the seeds that have it.
 #[derive(Clone, PartialEq, Debug, Serialize)]

@@ -1,103 +1,51 @@
-//! The impact on clients over all seeds, and the words for it that the terminal, the report and `sim why` share.
+//! The words for what a run measured, which verdicts, the terminal, the report and `sim why` share.
 
-use serde::Serialize;
-use serde::ser::SerializeMap as _;
 use uwasa_core::collections::Order as _;
+use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_sim_base::{PPM, trimmed};
-use uwasa_sim_scenario::{Measure, NO_REGION, NodeIndex, Scale, Scenario, named, short};
+use uwasa_sim_scenario::{Measure, Scale, named, short};
 
-use super::{Quantiles, latency};
-use crate::results::metrics::Writes;
-use crate::results::metrics::impact::{HolderStop, LostLock, Reading, SessionCause};
+use super::metrics::impact::{HolderStop, LostLock, Reading, SessionCause};
 
-/// What the clients in one zone experienced, over seeds.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct ZoneFigures {
-    /// The name of the region.
-    pub name: String,
-    /// Each measure that the zone has clients for, with the readings of all seeds in ascending order.
-    pub readings: Vec<(Measure, Vec<Reading>)>,
+/// A figure with its unit, or `never`.
+#[must_use]
+pub fn figure(value: Option<f64>, decimals: usize, unit: &str) -> String {
+    value.map_or_else(|| "never".into(), |value| format!("{value:.decimals$}{unit}"))
 }
 
-impl ZoneFigures {
-    /// The zones that have clients, in the order of the scenario.
-    pub(super) fn all(seeds: &[Writes]) -> Vec<Self> {
-        let zones = seeds.first().into_iter().flat_map(|seed| &seed.impact.zones);
-        let over_seeds = |measure: Measure, zone: &str| {
-            let read = |seed: &Writes| seed.impact.reading(measure, Some(zone), None);
-            let mut readings: Vec<Reading> = seeds.iter().map(read).collect();
-            readings.order_by_key(|it| (it.value, it.unresolved));
-            (measure, readings)
-        };
-        zones
-            .filter(|zone| !zone.measures.is_empty())
-            .map(|zone| Self {
-                name: zone.name.clone(),
-                readings: zone.measures.iter().map(|it| over_seeds(*it, &zone.name)).collect(),
-            })
-            .collect()
-    }
-
-    /// The median and the worst reading; `None`: the zone has no client for this measure.
-    pub fn median_and_worst(&self, measure: Measure) -> Option<[Reading; 2]> {
-        let (_, all) = self.readings.iter().find(|(known, _)| *known == measure)?;
-        let mut all = all.clone();
-        all.order_by_key(|it| it.severity(measure));
-        Some([*all.get(all.len().checked_sub(1)? / 2)?, *all.last()?])
-    }
-
-    /// `zone a`, or `worst client` in a scenario without regions.
-    pub fn heading(&self) -> String {
-        if self.name == NO_REGION {
-            "worst client".into()
-        } else {
-            format!("zone {}", named(&self.name))
-        }
+/// The word that scenario files and reports use for a member state.
+#[must_use]
+pub const fn state_word(state: Option<MemberState>) -> &'static str {
+    match state {
+        Some(MemberState::Alive) => "alive",
+        Some(MemberState::Suspect) => "suspect",
+        Some(MemberState::Dead) => "failed",
+        Some(MemberState::Left) => "left",
+        None => "unknown",
     }
 }
 
-/// `host7 (zone a)`, or `host7` in a scenario without regions.
-pub fn host_in_zone(scenario: &Scenario, host: NodeIndex) -> String {
-    let (name, regions) = (scenario.node_label(host), &scenario.network.regions);
-    match scenario.nodes.get(host as usize).filter(|_| regions.len() > 1) {
-        Some(node) => format!("{name} (zone {})", named(&regions[usize::from(node.region)])),
-        None => name,
+/// The word that scenario files and reports use for a status.
+#[must_use]
+pub const fn status_word(status: Option<MemberStatus>) -> &'static str {
+    match status {
+        Some(status) => status.as_str(),
+        None => "gone",
     }
 }
 
-impl Serialize for ZoneFigures {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        #[derive(Serialize)]
-        struct Figure {
-            #[serde(flatten)]
-            quantiles: Quantiles,
-            unresolved: usize,
-        }
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("name", &self.name)?;
-        for (measure, readings) in &self.readings {
-            let quantiles = Quantiles::of(readings.iter().map(|it| it.sample(*measure)));
-            let unresolved = readings.iter().filter(|it| it.unresolved).count();
-            map.serialize_entry(&measure.json_key(), &Figure { quantiles, unresolved })?;
-        }
-        map.end()
-    }
-}
-
-/// How to read the times in a table of zones.
-pub const LONGEST: &str = "Each time is the longest uninterrupted period for one client";
-
-impl ZoneFigures {
-    /// The headlines that at least one of the zones has.
-    pub fn headlines(zones: &[Self]) -> Vec<Measure> {
-        let has = |it: &Measure| zones.iter().any(|zone| zone.median_and_worst(*it).is_some());
-        Measure::headlines().filter(has).collect()
+/// `4.2 ms`, `310 ms` or `1.25 s`.
+pub fn latency(seconds: f64) -> String {
+    match seconds {
+        ..0.1 => format!("{:.1} ms", 1e3 * seconds),
+        0.1..1.0 => format!("{:.0} ms", 1e3 * seconds),
+        _ => format!("{seconds:.2} s"),
     }
 }
 
 impl Reading {
     /// `61.2 s`, `≥ 61.2 s`, `4.2 ms`, `2`, `2 of 5`, `0.3 %` or `no data`.
-    pub(crate) fn words(self, measure: Measure) -> String {
+    pub fn words(self, measure: Measure) -> String {
         match measure.scale() {
             _ if self.is_missing => "no data".into(),
             Scale::Count => self.value.to_string(),

@@ -1,10 +1,9 @@
 //! The verdict on each invariant over all seeds.
 
 use serde::Serialize;
+use uwasa_sim_engine::check::{self, Standing};
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_scenario::{Nanos, Scenario};
-
-use crate::check::{self, Standing};
-use crate::results::metrics::SeedResult;
 
 /// One invariant over all seeds.
 #[derive(Clone, Debug, Serialize)]
@@ -91,11 +90,11 @@ fn judge_one(name: &'static str, scenario: &Scenario, results: &[SeedResult]) ->
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::check::Violation;
+    use uwasa_sim_engine::run::{Options, run};
     use uwasa_sim_scenario::Spec;
 
     use super::*;
-    use crate::check::Violation;
-    use crate::run::{Options, run};
 
     #[test]
     fn the_first_seed_that_breaks_an_invariant_is_named() {

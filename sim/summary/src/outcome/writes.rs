@@ -2,14 +2,14 @@
 
 use serde::Serialize;
 use uwasa_sim_base::{seconds, short_seconds, trimmed};
+use uwasa_sim_engine::results::metrics::impact::Impact;
+use uwasa_sim_engine::results::metrics::servers::ServerHistory;
+use uwasa_sim_engine::results::metrics::{SeedResult, Verdict, Writes};
+use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::words::latency;
 use uwasa_sim_scenario::{Measure, Objective, Scale, Scenario, WritesAgain};
 
-use super::{
-    ExpectOutcome, Quantiles, RequestFigures, ZoneFigures, latency, tally, times, times_in_words,
-};
-use crate::results::metrics::impact::Impact;
-use crate::results::metrics::servers::ServerHistory;
-use crate::results::metrics::{SeedResult, Verdict, Writes};
+use super::{ExpectOutcome, RequestFigures, ZoneFigures, tally, times, times_in_words};
 
 /// The metrics of servers and their clients, over seeds.
 #[derive(Clone, PartialEq, Debug, Serialize)]

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 use uwasa_sim_base::{PPM, grouped};
+use uwasa_sim_engine::results::metrics::{Requests, Writes};
+use uwasa_sim_engine::results::words::latency;
 use uwasa_sim_scenario::{Measure, P99};
-
-use crate::results::metrics::{Requests, Writes};
 
 /// One kind of request, over all zones.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -39,14 +39,5 @@ impl RequestFigures {
         let [p50, p90, p99, max] = [self.p50_s, self.p90_s, self.p99_s, self.max_s]
             .map(|it| it.map_or("–".into(), latency));
         [grouped(self.count), grouped(self.failed), p50, p90, p99, max]
-    }
-}
-
-/// `4.2 ms`, `310 ms` or `1.25 s`.
-pub(crate) fn latency(seconds: f64) -> String {
-    match seconds {
-        ..0.1 => format!("{:.1} ms", 1e3 * seconds),
-        0.1..1.0 => format!("{:.0} ms", 1e3 * seconds),
-        _ => format!("{seconds:.2} s"),
     }
 }

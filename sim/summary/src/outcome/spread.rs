@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use uwasa_sim_base::{reached, seconds};
+use uwasa_sim_engine::results::metrics::{Departure, EventSpread, SeedResult};
+use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_scenario::Nanos;
 
-use super::{DepartureFigures, EventFigures, Quantiles};
-use crate::results::metrics::{Departure, EventSpread, SeedResult};
+use super::{DepartureFigures, EventFigures};
 
 /// What tells two items of a run apart: the second leave of a node is not its first, nor its crash.
 type Key<'a> = (&'a str, &'a str);
@@ -86,10 +87,10 @@ pub(super) fn departures(results: &[SeedResult]) -> Vec<DepartureFigures> {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::run::{Options, run};
     use uwasa_sim_scenario::Spec;
 
     use super::*;
-    use crate::run::{Options, run};
 
     /// The second departure of one seed was taken for the second of the other, whoever it was.
     #[test]

@@ -1,7 +1,8 @@
 //! Expectations in words.
 
-use uwasa_core::trace::{MemberState, MemberStatus};
 use uwasa_sim_base::{PPM, percent, short_seconds};
+use uwasa_sim_engine::results::figure_bounds;
+use uwasa_sim_engine::results::words::{state_word, status_word};
 use uwasa_sim_scenario::{Expect, ExpectKind, NodeIndex, Scenario};
 
 /// What it means that a cluster is whole again. `oracle::Whole` looks for the moment.
@@ -15,7 +16,7 @@ const NAMES_SHOWN: usize = 3;
 #[must_use]
 pub fn expectation_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
     match kind {
-        ExpectKind::Figure(bound) => crate::results::figure_bounds::in_words(bound),
+        ExpectKind::Figure(bound) => figure_bounds::in_words(bound),
         ExpectKind::FaultBegins { fault } => {
             let aimed = scenario.servers().and_then(|it| it.aimed_fault(*fault));
             format!(
@@ -162,25 +163,4 @@ fn who(scenario: &Scenario, nodes: &[NodeIndex]) -> String {
     }
     let names: Vec<&str> = nodes.iter().map(|node| scenario.node_name(*node)).collect();
     names.join(", ")
-}
-
-/// The word that scenario files and reports use for a member state.
-#[must_use]
-pub const fn state_word(state: Option<MemberState>) -> &'static str {
-    match state {
-        Some(MemberState::Alive) => "alive",
-        Some(MemberState::Suspect) => "suspect",
-        Some(MemberState::Dead) => "failed",
-        Some(MemberState::Left) => "left",
-        None => "unknown",
-    }
-}
-
-/// The word that scenario files and reports use for a status.
-#[must_use]
-pub const fn status_word(status: Option<MemberStatus>) -> &'static str {
-    match status {
-        Some(status) => status.as_str(),
-        None => "gone",
-    }
 }

@@ -16,19 +16,22 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Serialize;
-use uwasa_sim_base::{PPM, count, quantile_among, seconds, sorted};
+use uwasa_sim_base::{PPM, count, seconds};
+use uwasa_sim_engine::check::PANIC;
+use uwasa_sim_engine::results::figure_bounds;
+use uwasa_sim_engine::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Values};
+use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_scenario::invariants::MODEL;
 use uwasa_sim_scenario::{Expect, ExpectKind, Nanos, Scenario};
 
-use crate::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, Values};
-use crate::results::metrics::SeedResult;
-pub use impact::{LONGEST, ZoneFigures, host_in_zone, length};
+pub use impact::{LONGEST, ZoneFigures, host_in_zone};
 pub use invariants::{Failure, InvariantOutcome};
 pub use requests::RequestFigures;
-pub(crate) use requests::latency;
 pub use routes::RouteFigures;
 pub use size::{SizeFigures, size_in_words};
-pub use words::{WHOLE_AGAIN, expectation_in_words, state_word, status_word};
+pub use words::{WHOLE_AGAIN, expectation_in_words};
 use writes::Counts;
 pub use writes::WriteFigures;
 
@@ -206,69 +209,11 @@ impl Timing {
     }
 }
 
-/// Quantiles of one number over seeds. A seed in which the thing never happened counts as later than any other, so a
-/// quantile is `None` when that share of seeds did not get there.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct Quantiles {
-    /// Seeds that contributed.
-    pub seeds: usize,
-    /// Seeds in which it never happened.
-    pub never: usize,
-    /// Smallest.
-    pub min: Option<f64>,
-    /// Median.
-    pub median: Option<f64>,
-    /// 90th percentile.
-    pub p90: Option<f64>,
-    /// 99th percentile.
-    pub p99: Option<f64>,
-    /// Largest.
-    pub max: Option<f64>,
-}
-
-impl Quantiles {
-    /// Nearest-rank quantiles: every figure is one that some seed really had.
-    #[must_use]
-    pub fn of(values: impl IntoIterator<Item = Option<f64>>) -> Self {
-        let all: Vec<Option<f64>> = values.into_iter().collect();
-        let known = sorted(all.iter().flatten().copied());
-        let at = |percent: usize| quantile_among(&known, all.len(), 10 * percent);
-        Self {
-            seeds: all.len(),
-            never: all.len() - known.len(),
-            min: at(0),
-            median: at(50),
-            p90: at(90),
-            p99: at(99),
-            max: at(100),
-        }
-    }
-
-    /// The quantiles of a metric over the runs that it applies to.
-    pub(crate) fn over(runs: &[Values], metric: &Metric) -> Self {
-        metric.over(runs).quantiles().clone()
-    }
-
-    /// The same in another unit.
-    #[must_use]
-    pub fn scaled(&self, factor: f64) -> Self {
-        let scale = |value: Option<f64>| value.map(|value| factor * value);
-        Self {
-            min: scale(self.min),
-            median: scale(self.median),
-            p90: scale(self.p90),
-            p99: scale(self.p99),
-            max: scale(self.max),
-            ..*self
-        }
-    }
-}
-
 impl Outcome {
     /// Whether a user's application has run. The invariants are then its own, and only its test can repeat the run.
     #[must_use]
     pub fn has_application(&self) -> bool {
-        self.invariants.iter().any(|it| it.name == crate::check::PANIC)
+        self.invariants.iter().any(|it| it.name == PANIC)
     }
 
     /// Whether the model of gossip has run.
@@ -306,9 +251,9 @@ impl Outcome {
             events: spread::events(results),
             departures: spread::departures(results),
             coordinates: coordinate_figures(results),
-            bytes_per_node_second: Quantiles::over(values, BYTE_RATE),
-            false_failures: Quantiles::over(values, FALSE_FAILURES),
-            converged_at_s: Quantiles::over(values, CONVERGED_AT),
+            bytes_per_node_second: BYTE_RATE.over(values).quantiles().clone(),
+            false_failures: FALSE_FAILURES.over(values).quantiles().clone(),
+            converged_at_s: CONVERGED_AT.over(values).quantiles().clone(),
             engine_events: results.iter().map(|result| result.totals.engine_events).sum(),
             notes: notes(results),
             timing,
@@ -334,7 +279,7 @@ fn judge_expect(
     let counted = if expect.of_reachable { ", of those that the sender can reach" } else { "" };
     let tally = tally(results, index, expect.seeds_ppm);
     let (measured, figures) = if let Some(bound) = expect.figure() {
-        super::figure_bounds::measure(bound, index, results, values)
+        figure_bounds::measure(bound, index, results, values)
     } else {
         let figures = measure(results, index, &expect.kind);
         (measured_in_words(results, index, figures.as_ref(), &expect.kind, tally.met), figures)
@@ -450,12 +395,6 @@ fn times_in_words(figures: &Quantiles) -> String {
     words
 }
 
-/// A figure with its unit, or `never`.
-#[must_use]
-pub fn figure(value: Option<f64>, decimals: usize, unit: &str) -> String {
-    value.map_or_else(|| "never".into(), |value| format!("{value:.decimals$}{unit}"))
-}
-
 fn coordinate_figures(results: &[SeedResult]) -> Option<CoordinateFigures> {
     let last = || results.iter().map(|result| result.coordinates.last());
     last().flatten().next()?;
@@ -498,8 +437,9 @@ fn without_figures(text: &str) -> String {
 mod tests {
     use std::path::Path;
 
+    use uwasa_sim_engine::results::metrics::{EventSpread, Verdict};
+
     use super::*;
-    use crate::results::metrics::{EventSpread, Verdict};
 
     const TEXT: &str = "title = \"T\"\nnodes = 4\nduration = \"10s\"\n[[work]]\nat = \"1s\"\nevent = \"x\"\n\
                         [[expect]]\nevent_coverage = { event = \"x\", within = \"1s\" }\nseeds_share = 0.75\n";
@@ -533,7 +473,7 @@ mod tests {
     fn judged(results: &[SeedResult]) -> Outcome {
         let spec = uwasa_sim_scenario::Spec::parse(TEXT, Path::new("my file.toml"), &[]).unwrap();
         let runs = results.to_vec();
-        crate::results::PoolSummary::new(spec.root(), runs, &Timing::default()).outcome
+        crate::PoolSummary::new(spec.root(), runs, &Timing::default()).outcome
     }
 
     #[test]

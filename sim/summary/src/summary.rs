@@ -3,20 +3,23 @@
 use std::collections::BTreeMap;
 
 use uwasa_sim_base::{seconds, sorted};
+use uwasa_sim_engine::check::{Excuse, Excuses};
+use uwasa_sim_engine::results::Run;
+use uwasa_sim_engine::results::history::Document;
+use uwasa_sim_engine::results::metric_table::{
+    BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values,
+};
+use uwasa_sim_engine::results::metrics::impact::LostLock;
+use uwasa_sim_engine::results::metrics::{Membership, Route, SeedResult};
+use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::traffic::{self, Traffic};
 use uwasa_sim_scenario::{Command, Objective, Scenario, Source, Spec};
 
-use super::Run;
-use super::history::Document;
-use super::metric_table::{BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values};
-use super::metrics::impact::LostLock;
-use super::metrics::{Membership, Route, SeedResult};
-use super::outcome::{
-    ExpectOutcome, InvariantOutcome, Outcome, Quantiles, RouteFigures, SizeFigures, Timing,
-    WriteFigures, size_in_words,
-};
 use super::real::RealRuns;
-use super::traffic::{self, Traffic};
-use crate::check::{Excuse, Excuses};
+use crate::outcome::{
+    ExpectOutcome, InvariantOutcome, Outcome, RouteFigures, SizeFigures, Timing, WriteFigures,
+    size_in_words,
+};
 
 /// All finished seeds, in the shape of their [`Spec`].
 pub struct Summary<'a> {
@@ -147,7 +150,7 @@ impl<'a> PoolSummary<'a> {
             Quantiles::of(readings.map(|it| it.sample(objective.measure)))
         };
         let mut outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
-        traffic::add_figures(scenario, &server_peaks, &mut outcome.expects);
+        add_traffic_figures(scenario, &server_peaks, &mut outcome.expects);
         let (writes, under_serf) = (WriteFigures::of(writes), Vec::new());
         let cluster_size = SizeFigures::all(&results);
         Self {
@@ -206,7 +209,7 @@ impl<'a> PoolSummary<'a> {
 
     /// A metric over all seeds; `None`: it does not apply.
     pub fn quantiles(&self, metric: &Metric) -> Option<Quantiles> {
-        Some(Quantiles::over(&self.values, metric)).filter(|it| it.seeds > 0)
+        Some(metric.over(&self.values).quantiles().clone()).filter(|it| it.seeds > 0)
     }
 
     /// The median member list in words. Each length has the time at which the median seed reached it, not that of its sample.
@@ -293,5 +296,15 @@ impl<'a> PoolSummary<'a> {
             text += &format!(" (seed {seed}, the worst; {affected} of {all} seeds have any)");
         }
         Some((worst.count(FALSE_FAILURES) as u64, text))
+    }
+}
+
+/// Gives each `server_traffic` its peak over the seeds, for which a verdict has no field.
+fn add_traffic_figures(pool: &Scenario, peaks: &[Vec<u64>], expects: &mut [ExpectOutcome]) {
+    let bounds = pool.servers().map_or(&[][..], |it| &it.traffic_bounds);
+    let first = pool.expectations() - bounds.len();
+    for (bound, expect) in bounds.iter().zip(&mut expects[first..]) {
+        let peak = |seed: &Vec<u64>| Some(bound.peak(seed) as f64);
+        expect.figures = Some(Quantiles::of(peaks.iter().map(peak))).filter(|it| it.seeds > 0);
     }
 }

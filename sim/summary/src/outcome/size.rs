@@ -3,8 +3,7 @@
 use serde::Serialize;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::seconds;
-
-use crate::results::metrics::{ClusterSize, SeedResult};
+use uwasa_sim_engine::results::metrics::{ClusterSize, SeedResult};
 
 /// How many members there are at one moment, and how many the living ones see, themselves included.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
