@@ -52,6 +52,7 @@ impl Draft {
     }
 
     /// How many nodes there are.
+    #[expect(clippy::len_without_is_empty, reason = "a scenario always has nodes")]
     pub fn len(&self) -> usize {
         self.boots.len()
     }

@@ -33,7 +33,7 @@ pub struct PapersArgs {
     /// Simulations to run in parallel; defaults to all cores. Does not affect the results
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub jobs: Option<u16>,
-    /// Output directory; reports go to DIR/<paper>/
+    /// Output directory; reports go to DIR/PAPER/
     #[arg(long, value_name = "DIR", default_value = "reports/papers")]
     pub out: PathBuf,
 }
