@@ -98,7 +98,8 @@ fn the_model_runs_on_request_in_capsules_and_in_the_swarm() {
     let verdicts = modelled["invariants"].as_array().expect("a list");
     assert!(verdicts.iter().any(|it| it["name"] == "protocol" && it["fail"] != 0), "{modelled}");
 
-    let replay = modelled["replay"].as_str().and_then(|it| it.strip_prefix("sim "));
+    let said = ends(1, dir, "run a.toml --model --no-report");
+    let replay = said.lines().find_map(|line| line.trim().strip_prefix("replay: sim "));
     let capsule = plain["capsules"][0].as_str().expect("a capsule");
     for command in [
         replay.expect("a command"),

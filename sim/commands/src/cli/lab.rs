@@ -13,7 +13,7 @@ use super::{Console, Exit};
 use crate::program::Program;
 
 type Handler<A> = fn(&A, &Program, &mut Console) -> Exit;
-type Generator = fn(u64, &Bounds) -> Generated;
+pub(super) type Generator = fn(u64, &Bounds) -> Generated;
 
 /// What the lab adds to the command line.
 pub struct Lab {

@@ -22,7 +22,7 @@ use uwasa_sim_search::swarm::{Bounds, Tally};
 
 use super::capsules::file_name;
 use super::ci::JunitFlag;
-use super::lab::Lab;
+use super::lab::{Generator, Lab};
 use super::memory::{Watch, admit};
 use super::progress::time_left;
 use super::{Console, Exit, Sets, interrupt, load_one, shrink};
@@ -208,14 +208,9 @@ fn search(
     let campaign =
         Campaign { seed: args.seed, limit, keep_going: args.keep_going, bounds: bounds(args) };
     let mut told = Told { quiet: args.json, started, last: started };
-    let generator = match (args.datacenters, args.servers) {
-        (true, _) => lab.generate_federation,
-        (_, true) => lab.generate_cluster,
-        _ => lab.generate_any,
-    };
     let scenario = |seed| match &target {
         Some(target) => target.generate(seed),
-        None => generator(seed, &campaign.bounds),
+        None => generator(args, lab)(seed, &campaign.bounds),
     };
     let done = campaign
         .run_each(program.with_model, &scenario, &stop, &mut |outcome| told.hear(outcome, limit));
@@ -262,6 +257,14 @@ fn search(
     let mut suite = suite(name, &outcome, &failures, started.elapsed());
     suite.cases.extend(stop.load(Ordering::Relaxed).then(|| ("run".into(), Verdict::INTERRUPTED)));
     args.junit.write(&[suite], console).err().unwrap_or(exit)
+}
+
+const fn generator(args: &SwarmArgs, lab: &Lab) -> Generator {
+    match (args.datacenters, args.servers) {
+        (true, _) => lab.generate_federation,
+        (_, true) => lab.generate_cluster,
+        _ => lab.generate_any,
+    }
 }
 
 #[cfg(feature = "mutants")]

@@ -281,9 +281,9 @@ work = [
     /// Otherwise a capsule would not repeat the run from which `sim run` wrote it.
     #[test]
     fn a_seed_makes_the_same_decisions_with_and_without_the_model() {
-        let sampled = "title = 't'\nnodes = 300\nduration = '3s'\nexact_bytes = false
+        let sampled = "title = 't'\nnodes = 300\nduration = '3s'
             work = [{ at = '1s', event = 'deploy' }]";
-        for text in [SCENARIO, &format!("buggify = true\n{SCENARIO}"), sampled] {
+        for text in [SCENARIO, &format!("config.buggify = true\n{SCENARIO}"), sampled] {
             let spec = Spec::of(text);
             assert_eq!(spec.root().samples_bytes(), text == sampled);
             let [mut with, without] =

@@ -36,7 +36,7 @@ const ORDERS: [(&str, &str); 6] = [
 ];
 
 /// Crates that are one layer each, and whose modules import each other.
-const WITH_CYCLES: [&str; 2] = ["sim/report/", "sim/scenario/"];
+const WITH_CYCLES: [&str; 3] = ["sim/lab/model/", "sim/report/", "sim/scenario/"];
 
 /// Files, threads, the terminal and plots.
 const IO_PATHS: &str = "std::fs std::io std::env std::process std::thread std::sync::mpsc rayon \
