@@ -21,6 +21,8 @@ pub enum Scope {
     Cuts,
     /// With hosts of another cluster.
     Strangers,
+    /// In every gossip pool, if the run has the model of gossip. `sim run` has it only with `--model`.
+    Model,
     /// With servers.
     Cluster,
     /// With clients that use the whole API.
@@ -61,6 +63,9 @@ impl Feature {
         }
     }
 }
+
+/// The invariant that the model of gossip checks.
+pub const MODEL: &str = "protocol";
 
 /// In the order of verdicts: gossip, clusters, WAN.
 pub const INVARIANTS: &[Definition] = &[
@@ -165,9 +170,9 @@ pub const INVARIANTS: &[Definition] = &[
         scope: Scope::Gossip,
     },
     Definition {
-        name: "protocol",
+        name: MODEL,
         statement: "After each input, a node has the state and has sent what a model of the protocol predicts.",
-        scope: Scope::Gossip,
+        scope: Scope::Model,
     },
     Definition {
         name: "one_leader",

@@ -7,17 +7,17 @@ use clap::Args;
 use uwasa_sim_base::counted;
 use uwasa_sim_report::terminal;
 use uwasa_sim_scenario::{Nanos, Spec, format_duration};
+use uwasa_sim_search::capsule::Capsule;
+use uwasa_sim_search::swarm::trial::{REPLAY, Trial};
 
 use super::simulate::Batch;
 use super::{Console, Exit, Sets, config_flags, flight};
 use crate::program::Program;
-use crate::search::capsule::Capsule;
-use crate::search::swarm::trial::{REPLAY, Trial};
 
 /// What it means that a capsule passes with another trace hash.
 const OTHER_RUN: [&str; 2] = [
     "a capsule runs under today's rules, and any change of them changes the run, so this alone does not show a fix:",
-    "copy the scenario to a file, and try many seeds with sim run FILE --seeds 200",
+    "copy the scenario to a file, and try many seeds with sim run FILE --seeds 200 --model",
 ];
 
 /// Arguments of `sim replay`.
@@ -32,6 +32,9 @@ pub(super) struct ReplayArgs {
     /// Only for a flight recording: its report goes to DIR/<name>/ [default: reports]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Also check the invariant `protocol`, as `sim run --model` does. A capsule always checks it
+    #[arg(long)]
+    pub(super) model: bool,
     #[command(flatten)]
     pub(super) sets: Sets,
 }
@@ -99,7 +102,7 @@ fn replay_seed(args: &ReplayArgs, spec: &Spec, program: &Program, console: &mut 
     };
     // One seed cannot be finished in part: Ctrl-C ends the process.
     let batch = Batch {
-        plugin: program.plugin,
+        plugin: program.plugin_for(args.model),
         jobs: None,
         history: None,
         quiet: false,
@@ -137,8 +140,10 @@ fn replay_capsule(
         }
     };
     console.note_retired_keys(&spec);
-    let (scenario, trial) =
-        (spec.root(), Trial::of(&spec, program.plugin, capsule.seed, capsule.invariant == REPLAY));
+    let (scenario, trial) = (
+        spec.root(),
+        Trial::of(&spec, program.with_model, capsule.seed, capsule.invariant == REPLAY),
+    );
     let row = |label: &str, text: &str| format!("  {label:<16} {text}");
     console.line(format!("{}: {}", args.file.display(), scenario.title));
     let size = format!(
@@ -212,8 +217,9 @@ fn verdicts(capsule: &Capsule, trial: &Trial) -> Vec<(&'static str, String)> {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_search::swarm::trial::{Failure, run_text};
+
     use super::*;
-    use crate::search::swarm::trial::{Failure, run_text};
 
     const SCENARIO: &str = "title = \"Two\"\nnodes = 2\nduration = \"1s\"\n";
 

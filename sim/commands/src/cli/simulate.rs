@@ -5,31 +5,31 @@ use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use uwasa_sim_base::counted;
-use uwasa_sim_engine::results::Summary;
-use uwasa_sim_engine::results::outcome::{Note, Timing};
 use uwasa_sim_engine::run::Run;
 use uwasa_sim_engine::run::memory::{Footprint, least_bytes};
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::runner::run_seeds;
 use uwasa_sim_scenario::Spec;
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::{Note, Timing};
 
 use super::{Console, Exit, memory, progress};
 
 /// How a command runs seeds.
-pub(super) struct Batch<'a> {
-    pub(super) plugin: Option<&'a dyn Plugin>,
+pub struct Batch<'a> {
+    pub plugin: Option<&'a dyn Plugin>,
     /// The maximum of threads; `None`: one per CPU.
-    pub(super) jobs: Option<u16>,
+    pub jobs: Option<u16>,
     /// The maximum of records in the history of the first seed; `None`: no history.
-    pub(super) history: Option<usize>,
+    pub history: Option<usize>,
     /// Hides the progress.
-    pub(super) quiet: bool,
-    pub(super) stop: &'a Arc<AtomicBool>,
+    pub quiet: bool,
+    pub stop: &'a Arc<AtomicBool>,
 }
 
 impl Batch<'_> {
     /// The seeds that finish before an interrupt.
-    pub(super) fn runs(
+    pub fn runs(
         &self,
         spec: &Spec,
         seeds: &[u64],

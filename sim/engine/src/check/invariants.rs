@@ -23,7 +23,7 @@ mod tombstone;
 
 use uwasa_sim_scenario::Scenario;
 
-use super::{GossipChecker, model};
+use super::GossipChecker;
 
 pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker> {
     match name {
@@ -47,7 +47,6 @@ pub(super) fn checker(name: &str, scenario: &Scenario) -> Box<dyn GossipChecker>
         "dissemination" => Box::<dissemination::Checker>::default(),
         "calm" => Box::new(calm::Checker::new(scenario)),
         "drained" => Box::<drained::Checker>::default(),
-        "protocol" => Box::<model::Checker>::default(),
         _ => unreachable!("the invariant {name} has no checker"),
     }
 }

@@ -8,7 +8,7 @@ use crate::sources::read;
 /// All that the packages of this workspace may name on the way from `sim-gossip`. Before adding one, measure it as
 /// docs/internals/build-time.md says.
 const FIRST_COMMAND: &str = "uwasa-commit uwasa-core uwasa-platform uwasa-consul-types uwasa-sim-base uwasa-sim-canvas uwasa-sim-commands \
-    uwasa-sim-engine uwasa-sim-library uwasa-sim-report uwasa-sim-scenario \
+    uwasa-sim-engine uwasa-sim-library uwasa-sim-report uwasa-sim-scenario uwasa-sim-search uwasa-sim-summary \
     ab_glyph aes-gcm base64 bytes chrono clap crc32fast ctrlc encoding_rs flate2 foldhash hashbrown indicatif ipnet libm lz4_flex plotters \
     plotters-backend png prefetch-index rand_chacha rayon regex rmp rmp-serde rmpv rustix serde serde_json sha2 signal-hook similar \
     smallvec strsim sysinfo terminal_size thiserror toml toml_parser weezl winapi-util xxhash-rust";
@@ -27,12 +27,19 @@ fn serf_compiles_no_catalog() {
     assert!(reached("consul").contains("raft"), "the search follows the workspace's packages");
 }
 
+#[test]
+fn the_tests_of_an_application_compile_no_command_line() {
+    assert!(!reached("sim/uwasa-test").contains("uwasa-sim-commands"));
+}
+
 /// Cargo rebuilds all that depends on these after an edit of a scenario, or a commit.
 #[test]
 fn only_programs_embed_the_scenarios_and_the_commit() {
     let below = reached("sim/commands")
         .into_iter()
         .chain(reached("sim/servers"))
+        .chain(reached("sim/lab"))
+        .chain(reached("sim/lab/model"))
         .chain(reached("sim/play"));
     assert_none(
         "hand it in",

@@ -27,7 +27,7 @@ const ORDERS: [(&str, &str); 6] = [
          telemetry storage gossip egress rpc driver dns agent auto_encrypt backup http exec daemon cli",
     ),
     ("uwasa_sim_engine", ENGINE),
-    ("uwasa_sim_commands", "program search study cli"),
+    ("uwasa_sim_commands", "program study cli"),
     (
         "uwasa_sim_engine::net",
         "cells queue topology hazards packets presence link retransmit step backlog event fabric \
@@ -36,7 +36,7 @@ const ORDERS: [(&str, &str); 6] = [
 ];
 
 /// Crates that are one layer each, and whose modules import each other.
-const WITH_CYCLES: [&str; 2] = ["sim/report/", "sim/scenario/"];
+const WITH_CYCLES: [&str; 3] = ["sim/lab/model/", "sim/report/", "sim/scenario/"];
 
 /// Files, threads, the terminal and plots.
 const IO_PATHS: &str = "std::fs std::io std::env std::process std::thread std::sync::mpsc rayon \
@@ -114,8 +114,8 @@ fn the_engine_of_the_simulator_does_no_io() {
         "sim/engine/src/run/",
         "sim/servers/src/config_files/",
     ]);
-    let engine =
-        production_in(&["sim/engine/", "sim/servers/"]).filter(|source| !may_do_io(&source.path));
+    let engine = production_in(&["sim/engine/", "sim/lab/model/", "sim/servers/"])
+        .filter(|source| !may_do_io(&source.path));
     assert_none("the engine needs no file, thread, terminal or plot", engine.flat_map(io_uses));
 }
 
