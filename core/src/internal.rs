@@ -3,11 +3,9 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use bytes::Bytes;
-
 use crate::config::Config;
 pub use crate::config::state_rules::RULES;
-use crate::io::{Cx, Outbox, StreamId};
+use crate::io::Outbox;
 use crate::node::Node;
 pub use crate::node::message::{
     MESSAGE_BYTES_MAX, MessageView, RECEIVER_ROOM, STRANGERS_MAX, fits_datagram,
@@ -32,11 +30,6 @@ pub const CRC_HEADER_BYTES: usize = crate::wire::packet::CRC_HEADER_BYTES;
 pub fn with_replay(mut config: Config, replays: bool) -> Config {
     config.replays = replays;
     config
-}
-
-/// Tells a node that has just started what its snapshot says of earlier events.
-pub fn recall(node: &mut Node, past: &Past) {
-    node.recall(past);
 }
 
 /// From now on, only a sample of the datagrams and states gets wire bytes, and those from or to an `exact` address. All nodes must
@@ -80,22 +73,6 @@ pub fn embedded(mut config: Config) -> Config {
     config
 }
 
-/// Sends an application message of up to [`MESSAGE_BYTES_MAX`]. The payload is dropped when it has left in a datagram, when its
-/// receiver has taken it from a connection, or when it is given up.
-pub fn send_message(node: &mut Node, to: &str, payload: Bytes, cx: &mut Cx<'_>) {
-    node.send_application_message(to, payload, cx);
-}
-
-/// The network has taken all that the node has sent on a stream for which it [awaits that](MessageView::awaits_drain).
-pub fn stream_drained(node: &mut Node, id: StreamId, cx: &mut Cx<'_>) {
-    node.on_drained(id, cx);
-}
-
-/// Delivers the node's messages to itself without its timer, provided that the clock has moved. A real timer would take a millisecond.
-pub fn deliver_own_messages(node: &mut Node, cx: &mut Cx<'_>) {
-    node.deliver_own_messages(cx);
-}
-
 /// Tells the [`frames::cost`] of the messages that the application has not read yet. Senders wait from [`RECEIVER_ROOM`] on.
 pub fn set_application_backlog(outbox: &mut Outbox, backlog: u64) {
     outbox.application_backlog = backlog;
@@ -104,8 +81,7 @@ pub fn set_application_backlog(outbox: &mut Outbox, backlog: u64) {
 /// How long the leave of an embedded member waits for its flush.
 pub const FLUSH_MAX: Duration = Duration::from_secs(30);
 
-/// How many of the own events and messages from before the flush that `begins` now, or else the last one, are not sent. Also
-/// whether it helps to wait.
-pub fn flush(node: &mut Node, begins: bool) -> (usize, bool) {
-    node.flush(begins)
+/// How many of the own events and messages from before the last `Control::BeginFlush` are not sent, and whether it helps to wait.
+pub fn unflushed(node: &mut Node) -> (usize, bool) {
+    node.flush(false)
 }

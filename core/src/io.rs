@@ -4,15 +4,18 @@ use core::net::SocketAddr;
 use core::ops::Range;
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+
 use crate::command::{Command, OpError, Reply};
 use crate::event::Event;
 pub use crate::ids::{OpId, QueryId, StreamFailure, StreamId};
 use crate::layer::Action;
 use crate::note::Note;
-use crate::pool::Pool;
+use crate::pool::{NodeId, Pool};
 use crate::queue::Taken;
 use crate::sampler::Sampler;
 use crate::snapshot::Record;
+use crate::snapshot::past::Past;
 use crate::swim::{Baseline, PackedFact};
 use crate::time::Instant;
 use crate::trace::Trace;
@@ -58,6 +61,59 @@ pub enum Input<'a> {
         /// The command.
         command: Command,
     },
+    /// Something that only the driver knows or decides.
+    Control(Control<'a>),
+}
+
+/// What a driver tells its node about the machine, the process and the sockets.
+///
+/// Each public variant has a method of `Node` as a shorthand, whose documentation has the details. `PingUnsent`, `LostTime`, `Entropy`
+/// and `SendsBlock` have no outputs, so a driver may pass them while it drains the outbox.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Control<'a> {
+    /// Stop without leaving: `Node::stop`.
+    Stop,
+    /// The driver now listens on this address: `Node::move_to`.
+    MoveTo(SocketAddr),
+    /// Join the configured seeds that are no live members: `Node::rejoin_seeds`.
+    RejoinSeeds {
+        /// The id of the `Output::Done` that follows.
+        op: OpId,
+        /// The addresses of the seeds.
+        seeds: &'a [SocketAddr],
+        /// Whether to run the user events from before the join.
+        replay: bool,
+    },
+    /// Ping this member with a datagram of full size, and over a stream: `Node::test_path`.
+    TestPath(NodeId),
+    /// The system has refused to send the ping of a probe: `Node::ping_unsent`.
+    PingUnsent,
+    /// The clock has missed so many nanoseconds: `Node::add_lost_time`.
+    LostTime(i64),
+    /// Fresh random bytes for the nonces: `Node::renew_nonces`.
+    Entropy(&'a [u8; 32]),
+    /// Whether sends block from now on: `Node::set_sends_block`.
+    SendsBlock(bool),
+    /// What the snapshot of a node that has just started says of earlier events.
+    #[doc(hidden)]
+    Recall(&'a Past),
+    /// An application message of up to `MESSAGE_BYTES_MAX`. The node keeps the payload until it has left in a datagram, its receiver
+    /// has taken it from a connection, or it is given up.
+    #[doc(hidden)]
+    SendMessage { to: &'a str, payload: &'a Bytes },
+    /// An application message that always goes in one datagram.
+    #[doc(hidden)]
+    SendDatagram { to: &'a str, payload: &'a [u8] },
+    /// The network has taken all that the node has sent on this stream.
+    #[doc(hidden)]
+    Drained(StreamId),
+    /// Deliver the node's messages to itself now, provided that the clock has moved. A real timer would take a millisecond.
+    #[doc(hidden)]
+    DeliverOwnMessages,
+    /// From now on, `internal::unflushed` counts the own events and messages from before this moment.
+    #[doc(hidden)]
+    BeginFlush,
 }
 
 /// Progress on one stream.

@@ -115,8 +115,7 @@ impl Node {
     }
 
     /// Sends one datagram to a member, if that is known. It changes no state but that of the nonces.
-    #[doc(hidden)]
-    pub fn send_to_member(&mut self, to: &str, payload: &[u8], cx: &mut Cx<'_>) {
+    pub(super) fn send_to_member(&mut self, to: &str, payload: &[u8], cx: &mut Cx<'_>) {
         if self.shut_down {
             return;
         }
@@ -136,7 +135,7 @@ impl Node {
         self.send(Send::User(Box::new(send)), turn);
     }
 
-    pub(crate) fn send_application_message(&mut self, to: &str, payload: Bytes, cx: &mut Cx<'_>) {
+    pub(super) fn send_application_message(&mut self, to: &str, payload: Bytes, cx: &mut Cx<'_>) {
         let Some(route) = self.messages().route_to(to, cx.pool).filter(|_| !self.shut_down) else {
             return env::note_given_up(to, 1, None, cx.out);
         };
@@ -177,13 +176,13 @@ impl Node {
         (left, left > 0 && self.swim.has_peers())
     }
 
-    pub(crate) fn deliver_own_messages(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn deliver_own_messages(&mut self, cx: &mut Cx<'_>) {
         self.with_turn(cx, |node, turn| {
             node.with_messages(turn, |_, receiver, env| receiver.offer_own(env));
         });
     }
 
-    pub(crate) fn on_drained(&mut self, id: StreamId, cx: &mut Cx<'_>) {
+    pub(super) fn on_drained(&mut self, id: StreamId, cx: &mut Cx<'_>) {
         self.with_turn(cx, |node, turn| {
             node.with_messages(turn, |sender, _, env| sender.on_drained(id, env));
         });

@@ -2,6 +2,7 @@
 
 mod abridged;
 mod commands;
+mod control;
 mod envelope;
 mod facts;
 mod fill;
@@ -214,6 +215,9 @@ impl Node {
 
     /// Processes one input. It never blocks or fails, and panics only on a bug in this crate.
     pub fn handle(&mut self, input: Input<'_>, cx: &mut Cx<'_>) {
+        if let Input::Control(control) = input {
+            return self.on_control(control, cx);
+        }
         debug_assert!(cx.out.is_empty(), "drain the outbox after every call");
         if self.shut_down {
             if let Input::Command { op, .. } = input {
@@ -234,6 +238,7 @@ impl Node {
             }
             Input::Stream { id, event } => self.on_stream(id, event, &mut turn),
             Input::Command { op, command } => self.on_command(op, command, &mut turn),
+            Input::Control(_) => {}
         }
         self.settle(&mut turn);
         while is_timeout && self.deadline().is_some_and(|(at, _)| at <= self.now) {
@@ -260,7 +265,7 @@ impl Node {
         *lost = lost.saturating_add(nanos);
     }
 
-    /// Runs a call that is no [`Input`], and ends it like one.
+    /// Runs the work of a control input, and ends it like any other input.
     fn with_turn(&mut self, cx: &mut Cx<'_>, call: impl FnOnce(&mut Self, &mut Turn<'_>)) {
         self.now = self.now.max(cx.now);
         let mut scratch = cx.out.take_scratch();

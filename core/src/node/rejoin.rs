@@ -75,7 +75,7 @@ impl Node {
         self.serf.catch_up.membership.is_resumed = self.config.snapshot;
     }
 
-    pub(crate) fn recall(&mut self, past: &Past) {
+    pub(super) fn recall(&mut self, past: &Past) {
         let (restored, it) = (self.serf.events.time().saturating_sub(1), &mut self.serf.catch_up);
         it.membership.is_resumed = self.config.snapshot && past.is_resumed;
         it.foreign_clock = if it.membership.is_resumed { 0 } else { restored };

@@ -11,6 +11,7 @@
 //! | [`packet`] | the datagram pipeline: label, seal, checksum, compression, compound |
 //! | [`stream`] | framing of the one message a stream carries |
 //! | `frames` | the frames on a connection for application messages |
+//! | `sampler` | which messages of a large simulation get their wire bytes |
 //! | `told` | a cache of encoded member lists, shared by the nodes of one process |
 //!
 //! Nothing here keeps protocol state, and nothing read from the network can panic, recurse or allocate beyond a

@@ -4,9 +4,8 @@ use std::any::Any;
 use std::fmt::Debug;
 use std::net::SocketAddr;
 
-use uwasa_core::io::{Input, Message, Output};
+use uwasa_core::io::{Control, Input, Message, Output};
 use uwasa_core::note::Note;
-use uwasa_core::pool::NodeId;
 use uwasa_core::retry::Step;
 use uwasa_sim_base::{Nanos, NodeIndex};
 use uwasa_sim_scenario::Script;
@@ -78,7 +77,7 @@ pub enum Io<'a> {
     },
     Call {
         now: Nanos,
-        call: Call<'a>,
+        call: Control<'a>,
     },
     NoncesRenewed,
     /// The node is told that its clock has missed so many nanoseconds.
@@ -107,24 +106,6 @@ impl Driver {
         let replays = is_buggified && host % 4 == 2 || script.replaying.contains(&host);
         Self { listens: is_buggified, replays }
     }
-}
-
-/// A method of a node that takes no [`Input`].
-#[derive(Clone, Copy, Debug)]
-pub enum Call<'a> {
-    Message {
-        to: &'a str,
-        payload: &'a [u8],
-    },
-    /// A message that the node may queue. [`Call::Message`] is always a datagram.
-    Send {
-        to: &'a str,
-        payload: &'a [u8],
-    },
-    Drained(uwasa_core::io::StreamId),
-    TestPath(NodeId),
-    PingUnsent,
-    MoveTo(SocketAddr),
 }
 
 /// A decision of a `serf` agent about its seeds, and what it was made from.

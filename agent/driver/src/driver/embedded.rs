@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::Event;
 use uwasa_core::internal;
-use uwasa_core::io::{Input, Message, StreamId, StreamInput};
+use uwasa_core::io::{Control, Input, Message, StreamId, StreamInput};
 use uwasa_core::pool::Pool;
 
 use super::requests::Call;
@@ -52,7 +52,7 @@ impl Driver {
         if !self.node.messages().has_own() {
             return Flow::On;
         }
-        self.call_node(&internal::deliver_own_messages)
+        self.feed(Input::Control(Control::DeliverOwnMessages))
     }
 
     /// Writes and reads a connection for application messages once.
@@ -70,7 +70,7 @@ impl Driver {
         };
         let mut flow = Flow::On;
         if is_drained && self.node.messages().awaits_drain(id) {
-            flow = self.call_node(&|node, cx| internal::stream_drained(node, id, cx));
+            flow = self.feed(Input::Control(Control::Drained(id)));
         }
         match bytes.filter(|_| flow == Flow::On) {
             Some([]) => {

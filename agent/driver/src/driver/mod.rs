@@ -42,7 +42,7 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::event::{Event, EventMember};
 use uwasa_core::internal::Sweeps;
-use uwasa_core::io::{Cx, Input, OpId, Outbox, Output, QueryId};
+use uwasa_core::io::{Control, Cx, Input, OpId, Outbox, Output, QueryId};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool, Profile};
@@ -134,7 +134,7 @@ pub fn start_with(start: Start, listener: Option<Box<dyn Listener>>) -> io::Resu
         Some((_, restored)) => Node::restore(config, &me, seed, restored, &mut cx),
     };
     if let Some((disk, _)) = &disk {
-        uwasa_core::internal::recall(&mut node, &disk.past);
+        node.handle(Input::Control(Control::Recall(&disk.past)), &mut cx);
     }
     let remembered = disk.as_ref().map(|(_, restored)| {
         // The own entry counts too: with it alone Serf tells that nobody was reached, without any it is silent.
@@ -187,13 +187,13 @@ fn pool_seed(seed: &[u8; 32]) -> u64 {
     u64::from_be_bytes([a, b, c, d, e, f, g, h]).rotate_left(17) ^ 0x9e37_79b9_7f4a_7c15
 }
 
-/// Gives the node fresh chance for its nonces, if it encrypts. Asked for each input: the machine may have been cloned or
-/// set back since the last one, and two copies must not use a nonce for different things.
-fn renew_nonces(node: &mut Node) {
+/// Reseeds the RNG from which the node draws its nonces, if it encrypts. That precedes each input, because the machine may have been
+/// cloned or set back since the last one, and two copies must not use a nonce for different things.
+fn renew_nonces(node: &mut Node, cx: &mut Cx<'_>) {
     let mut seed = [0; 32];
     // It has worked at the start, and does not stop.
     if node.keyring().is_enabled() && getrandom::fill(&mut seed).is_ok() {
-        node.renew_nonces(seed);
+        node.handle(Input::Control(Control::Entropy(&seed)), cx);
     }
 }
 
@@ -404,29 +404,25 @@ impl Driver {
         let from = match &input {
             Input::Datagram { from, .. } => Some(*from),
             Input::Stream { id, .. } => self.streams.peer(*id),
-            Input::Timeout | Input::Command { .. } => None,
+            Input::Timeout | Input::Command { .. } | Input::Control(_) => None,
         };
         let source = match (&input, from) {
             (Input::Datagram { .. }, Some(from)) => Source::Datagram(from),
             (_, from) => from.map_or(Source::Own, Source::Stream),
         };
-        renew_nonces(&mut self.node);
         self.own.count_input();
-        self.node.handle(input, &mut Cx { now, pool: &mut self.pool, out: &mut self.out });
+        let mut cx = Cx { now, pool: &mut self.pool, out: &mut self.out };
+        renew_nonces(&mut self.node, &mut cx);
+        self.node.handle(input, &mut cx);
         self.observe(source);
         self.tell_notes(from);
         self.drain()
     }
 
-    /// Calls the node with something that is no [`Input`], and carries out what follows.
-    fn call_node(&mut self, call: &dyn Fn(&mut Node, &mut Cx<'_>)) -> Flow {
-        let now = self.now();
-        renew_nonces(&mut self.node);
-        self.own.count_input();
-        call(&mut self.node, &mut Cx { now, pool: &mut self.pool, out: &mut self.out });
-        self.observe(Source::Own);
-        self.tell_notes(None);
-        self.drain()
+    /// Hands the node a control input that has no outputs.
+    fn tell(&mut self, control: Control<'_>) {
+        let mut cx = Cx { now: self.now(), pool: &mut self.pool, out: &mut self.out };
+        self.node.handle(Input::Control(control), &mut cx);
     }
 
     fn drain(&mut self) -> Flow {
@@ -445,7 +441,7 @@ impl Driver {
                         Ok(_) => self.narrator.sent(bytes.len()),
                         Err(error) => {
                             if self.narrator.send_failed(to, &error) {
-                                self.node.ping_unsent();
+                                self.tell(Control::PingUnsent);
                             }
                         }
                     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tokio::sync::watch;
 use tokio::time::timeout;
+use uwasa_core::io::{Control, Input};
 use uwasa_core::pool::NodeId;
 
 use super::requests::Call;
@@ -46,7 +47,7 @@ impl Driver {
         self.path_tests.0.retain(|_, test| !test.is_closed());
         let untested = || watch::Sender::new(PathFault { datagram: true, stream: true });
         let result = self.path_tests.0.entry(member).or_insert_with(untested).subscribe();
-        let flow = self.call_node(&|node, cx| node.test_path(member, cx));
+        let flow = self.feed(Input::Control(Control::TestPath(member)));
         (Some(result), flow)
     }
 }

@@ -16,7 +16,7 @@ use uwasa_core::command::{Command, JoinFailure, OpError, QueryParams, Reply};
 use uwasa_core::config::{Config, Identity};
 use uwasa_core::coordinate::Coordinate;
 use uwasa_core::internal;
-use uwasa_core::io::{Cx, Input, OpId, StreamInput};
+use uwasa_core::io::{Control, Cx, Input, OpId, StreamInput};
 use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Info;
 use uwasa_core::why::Explanation;
@@ -358,9 +358,9 @@ impl Driver {
                 flow
             }
             Call::Message { to, payload } => {
-                self.call_node(&|node, cx| internal::send_message(node, &to, payload.clone(), cx))
+                self.feed(Input::Control(Control::SendMessage { to: &to, payload: &payload }))
             }
-            Call::Flush { begins, reply } => answer(reply, internal::flush(&mut self.node, begins)),
+            Call::Flush { begins, reply } => answer(reply, self.flush(begins)),
             Call::Record(file) => {
                 let flight = self.flight.insert(Box::new(Flight::new(*file)));
                 flight.recorder.begin(&self.node, &self.pool, unix_nanos(self.origin));
@@ -483,7 +483,15 @@ impl Driver {
         }
         self.narrator.own = addr;
         let _ = reply.send(Ok(()));
-        self.call_node(&|node, cx| node.move_to(addr, cx))
+        self.feed(Input::Control(Control::MoveTo(addr)))
+    }
+
+    /// How many own events and messages a flush still waits for, and whether it helps to wait.
+    fn flush(&mut self, begins: bool) -> (usize, bool) {
+        if begins {
+            self.tell(Control::BeginFlush);
+        }
+        internal::unflushed(&mut self.node)
     }
 
     fn listen_on(
@@ -521,7 +529,10 @@ impl Driver {
         self.subscribers.clear();
         let now = self.now();
         self.own.count_input();
-        self.node.stop(&mut Cx { now, pool: &mut self.pool, out: &mut self.out });
+        self.node.handle(
+            Input::Control(Control::Stop),
+            &mut Cx { now, pool: &mut self.pool, out: &mut self.out },
+        );
         self.tell_notes(None);
         self.drain();
         if let Some(disk) = self.disk.take() {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use tokio::sync::oneshot;
 use uwasa_core::collections::CollectTree as _;
-use uwasa_core::io::OpId;
+use uwasa_core::io::{Control, Input, OpId};
 use uwasa_core::pool::NodeId;
 
 use super::requests::Pending;
@@ -21,7 +21,7 @@ impl Driver {
         self.ops += 1;
         self.pending.insert(self.ops, Pending::Join(reply));
         let op = OpId(self.ops);
-        self.call_node(&|node, cx| node.rejoin_seeds(op, seeds, replay, cx))
+        self.feed(Input::Control(Control::RejoinSeeds { op, seeds, replay }))
     }
 
     /// Why the node dials each address that no member has.

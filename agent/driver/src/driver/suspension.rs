@@ -2,6 +2,8 @@
 
 pub(super) use uwasa_platform_runtime::suspension::Suspensions;
 
+use uwasa_core::io::Control;
+
 use super::Driver;
 
 impl Driver {
@@ -9,6 +11,6 @@ impl Driver {
     pub(super) fn tell_lost_time(&mut self) {
         let Some(lost) = self.suspensions.take() else { return };
         let nanos = i64::try_from(lost.as_nanos()).unwrap_or(i64::MAX);
-        self.node.add_lost_time(nanos);
+        self.tell(Control::LostTime(nanos));
     }
 }

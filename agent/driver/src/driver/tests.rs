@@ -21,7 +21,7 @@ fn nonce_of_a_clone(renewed: bool) -> Vec<u8> {
     let mut node = Node::new(config, Identity::new("me", me).unwrap(), [9; 32], &mut cx);
     while cx.out.pop().is_some() {}
     if renewed {
-        renew_nonces(&mut node);
+        renew_nonces(&mut node, &mut cx);
     }
     let mut bytes = Vec::new();
     let source = Source { addr: b"", port: 0, node: "" };

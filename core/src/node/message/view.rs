@@ -44,7 +44,7 @@ impl<'a> MessageView<'a> {
         self.messages.is_some_and(|it| it.receiver.has(id) || it.sender.member_of(id).is_some())
     }
 
-    /// Whether the node holds back frames for this stream until the driver calls [`crate::internal::stream_drained`].
+    /// Whether the node holds back frames for this stream until the driver passes `Control::Drained`.
     #[must_use]
     pub fn awaits_drain(self, id: StreamId) -> bool {
         !self.is_shut_down && self.messages.is_some_and(|it| it.sender.is_blocked(id))

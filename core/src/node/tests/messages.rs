@@ -30,7 +30,8 @@ impl Wire {
     fn send(&mut self, from: usize, to: &str, len: usize) {
         let node = self.nodes[from].as_mut().expect("running");
         let mut cx = Cx { now: self.now, pool: &mut self.pool, out: &mut self.out };
-        internal::send_message(node, to, vec![0; len].into(), &mut cx);
+        let message = crate::io::Control::SendMessage { to, payload: &vec![0; len].into() };
+        node.handle(Input::Control(message), &mut cx);
         self.drain(from);
     }
 
@@ -451,7 +452,7 @@ fn an_agent_gets_only_the_short_messages_in_paced_datagrams() {
     assert!((200..210).contains(&(wire.datagrams - datagrams)));
     assert_eq!(wire.given_up(), 1);
     assert!(wire.node(0).streams.messages.as_ref().is_none_or(|it| it.inbound_len() == 0));
-    assert_eq!(internal::flush(wire.nodes[0].as_mut().unwrap(), true).0, 0);
+    assert_eq!(wire.nodes[0].as_mut().unwrap().flush(true).0, 0);
 }
 
 #[test]

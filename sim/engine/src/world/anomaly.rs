@@ -5,7 +5,7 @@
 use std::net::SocketAddr;
 
 use uwasa_core::internal::wire_len;
-use uwasa_core::io::{Input, StreamAction, StreamId};
+use uwasa_core::io::{Control, Input, StreamAction, StreamId};
 use uwasa_core::node::Node;
 use uwasa_core::wire::stream::abridged_len;
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex};
@@ -129,15 +129,13 @@ impl World<'_> {
     }
 
     pub fn block(&mut self, node: NodeIndex, until: Nanos, stuck: bool) {
-        let local = self.local_now(node);
         let presence = &mut self.fabric.presence[node as usize];
         if presence.is_up() {
             presence.blocked = true;
             let host = &mut self.hosts[node as usize];
             host.blocked_until = host.blocked_until.max(until);
             host.stuck |= stuck;
-            if let Some(state) = self.nodes[node as usize].as_mut().filter(|_| stuck) {
-                state.set_sends_block(true, local);
+            if stuck && self.tell(node, Control::SendsBlock(true)) {
                 self.observers.emit_io(node, Io::Stuck, view!(self));
             }
         }
@@ -245,11 +243,9 @@ impl World<'_> {
 
     /// Loops that were stuck in a send go on, before anything that waits is read.
     fn free_loops(&mut self, node: NodeIndex) {
-        let local = self.local_now(node);
         if std::mem::take(&mut self.hosts[node as usize].stuck)
-            && let Some(state) = self.nodes[node as usize].as_mut()
+            && self.tell(node, Control::SendsBlock(false))
         {
-            state.set_sends_block(false, local);
             self.feed(node, Input::Timeout);
         }
     }

@@ -2,9 +2,8 @@
 
 use std::net::SocketAddr;
 
-use bytes::Bytes;
 use uwasa_core::internal;
-use uwasa_core::io::Cx;
+use uwasa_core::io::Control;
 use uwasa_core::pool::NodeId;
 use uwasa_core::rng::Rng;
 use uwasa_core::time::SECOND;
@@ -13,7 +12,7 @@ use uwasa_sim_scenario::NodeIndex;
 
 use super::World;
 use crate::fact::{Arrived, Fact};
-use crate::observer::{Call, Driver, Io};
+use crate::observer::{Driver, Io};
 
 #[derive(Debug)]
 pub(super) struct BuggifyDriver {
@@ -47,17 +46,17 @@ impl World<'_> {
         let (mut bytes, kind, len) = ([0; 32], driver.rng.index(8), driver.rng.index(33));
         driver.rng.fill(&mut bytes);
         let to = scenario.protocol_name(other);
-        let state = self.nodes[node as usize].as_mut();
+        let state = self.nodes[node as usize].as_ref();
         let Some(state) = state.filter(|_| self.fabric.presence(node).takes_input()) else {
             return;
         };
         match (kind, self.pool.find(to).filter(|it| *it != state.id())) {
             (0..4, _) if self.guest.is_none() => {
-                self.call(node, Call::Message { to, payload: &bytes[..len] });
+                self.call(node, Control::SendDatagram { to, payload: &bytes[..len] });
             }
-            (4, Some(member)) => self.call(node, Call::TestPath(member)),
+            (4, Some(member)) => self.call(node, Control::TestPath(member)),
             (5, _) => {
-                state.renew_nonces(bytes);
+                self.tell(node, Control::Entropy(&bytes));
                 self.observers.emit_io(node, Io::NoncesRenewed, view!(self));
             }
             (6, _) if self.guest.is_none() && !scenario.config.rules().is_serf() => {
@@ -70,10 +69,13 @@ impl World<'_> {
     /// Sends a long message, and sometimes a burst of short ones that exceeds the allowance for datagrams. `size` is at most 32.
     fn send_messages(&mut self, node: NodeIndex, to: &str, mut bytes: [u8; 32], size: usize) {
         // From just above a datagram to twice what a driver is handed at once.
-        self.call(node, Call::Send { to, payload: &bytes.repeat(33 + 4 * size * size) });
+        self.call(
+            node,
+            Control::SendMessage { to, payload: &bytes.repeat(33 + 4 * size * size).into() },
+        );
         for number in (0..60).filter(|_| size.is_multiple_of(4)) {
             bytes[0] = number;
-            self.call(node, Call::Send { to, payload: &bytes.repeat(28) });
+            self.call(node, Control::SendMessage { to, payload: &bytes.repeat(28).into() });
         }
     }
 
@@ -95,7 +97,7 @@ impl World<'_> {
             && self.fabric.topology.is_blocked(node, target.0)
             && self.buggifies_driver(10)
         {
-            self.call(node, Call::PingUnsent);
+            self.call(node, Control::PingUnsent);
         }
     }
 
@@ -107,7 +109,7 @@ impl World<'_> {
         if is_live {
             self.fabric.packets.strand(node);
             self.fabric.topology.relocate(node, to);
-            self.call(node, Call::MoveTo(to));
+            self.call(node, Control::MoveTo(to));
         }
         is_live
     }
@@ -127,7 +129,7 @@ impl World<'_> {
         self.hosts[node as usize].disk.iter_mut().for_each(|it| it.add_line(&line));
     }
 
-    pub(super) fn call(&mut self, node: NodeIndex, call: Call<'_>) {
+    pub(super) fn call(&mut self, node: NodeIndex, call: Control<'_>) {
         if self.nodes[node as usize].is_none() {
             return;
         }
@@ -135,18 +137,7 @@ impl World<'_> {
         let now = self.time_of_input(node);
         self.emit(node, &Fact::Input(Arrived::Timeout));
         self.observers.emit_io(node, Io::Call { now: now.as_nanos(), call }, view!(self));
-        let Some(state) = &mut self.nodes[node as usize] else { return };
-        let cx = &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox };
-        match call {
-            Call::Message { to, payload } => state.send_to_member(to, payload, cx),
-            Call::Drained(id) => internal::stream_drained(state, id, cx),
-            Call::Send { to, payload } => {
-                internal::send_message(state, to, Bytes::copy_from_slice(payload), cx)
-            }
-            Call::TestPath(member) => state.test_path(member, cx),
-            Call::PingUnsent => state.ping_unsent(),
-            Call::MoveTo(addr) => state.move_to(addr, cx),
-        }
+        self.tell(node, call);
         self.after_input(node, Source::Own);
     }
 }

@@ -1,6 +1,7 @@
 //! Runs the [`HostSoftware`] of a world: lends it the world's parts, and applies its effects.
 
 use uwasa_core::command::Command;
+use uwasa_core::io::Control;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_scenario::{Nanos, OnDisk};
 
@@ -9,7 +10,6 @@ use super::application::{Context, Effect, HostSoftware, Pending};
 use super::workload::OperationKind;
 use crate::fact::{End, GroundTruth};
 use crate::net::{EngineEvent, Power};
-use crate::observer::Call;
 
 impl World<'_> {
     /// The application does what is due at `at`.
@@ -92,7 +92,7 @@ impl World<'_> {
             Effect::Respond(host, response) => {
                 return self.issue(host, OperationKind::Answer, *response);
             }
-            Effect::TestPath(host, member) => return self.call(host, Call::TestPath(member)),
+            Effect::TestPath(host, member) => return self.call(host, Control::TestPath(member)),
             Effect::Crash(host) => self.crash(host),
             Effect::Boot { host, life } => {
                 let presence = self.fabric.presence(host);

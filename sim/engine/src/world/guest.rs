@@ -7,7 +7,7 @@ use bytes::Bytes;
 use uwasa_core::command::Command;
 use uwasa_core::event::Event;
 use uwasa_core::internal::{self, FLUSH_MAX};
-use uwasa_core::io::{Cx, Message};
+use uwasa_core::io::{Control, Message};
 use uwasa_core::time::Instant;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
@@ -85,8 +85,7 @@ pub(super) struct Flush {
 impl World<'_> {
     pub(super) fn begin_flush(&mut self, host: NodeIndex, exit_after: Nanos) {
         let (life, until) = (self.fabric.presence(host).life, self.local_now(host) + FLUSH_MAX);
-        if let Some(node) = &mut self.nodes[host as usize] {
-            internal::flush(node, true);
+        if self.tell(host, Control::BeginFlush) {
             self.flushes.push(Flush { host, life, until, exit_after });
             self.end_flush(host);
         }
@@ -96,7 +95,7 @@ impl World<'_> {
         let (life, now) = (self.fabric.presence(host).life, self.local_now(host));
         if let Some(at) = self.flushes.iter().position(|it| (it.host, it.life) == (host, life))
             && let Some(node) = &mut self.nodes[host as usize]
-            && (!internal::flush(node, false).1 || now >= self.flushes[at].until)
+            && (!internal::unflushed(node).1 || now >= self.flushes[at].until)
         {
             let Flush { exit_after, .. } = self.flushes.remove(at);
             self.leave_gossip(host, OperationKind::Leave { exit_after });
@@ -140,14 +139,7 @@ impl World<'_> {
                     self.issue(host, query.map_or(kind, OperationKind::GuestQuery), command);
                 }
                 Action::Message { to, payload } => {
-                    let now = self.local_now(host);
-                    if let Some(node) = &mut self.nodes[host as usize] {
-                        internal::send_message(
-                            node,
-                            &to,
-                            payload,
-                            &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox },
-                        );
+                    if self.tell(host, Control::SendMessage { to: &to, payload: &payload }) {
                         self.after_input(host, uwasa_core::why::Source::Own);
                     }
                 }

@@ -1,7 +1,7 @@
 //! Hands timeouts, datagrams, stream data and commands to a node.
 
 use uwasa_core::command::Command;
-use uwasa_core::io::{Cx, Input, OpId, StreamId, StreamInput};
+use uwasa_core::io::{Control, Cx, Input, OpId, StreamId, StreamInput};
 use uwasa_core::why::Source;
 use uwasa_sim_base::{Nanos, NodeIndex};
 
@@ -9,7 +9,7 @@ use super::World;
 use crate::fact::{Arrived, Fact, Refusal};
 use crate::net::streams::{Delivered, Delivery, Step};
 use crate::net::{EngineEvent, Power, Waiting};
-use crate::observer::{Call, Io};
+use crate::observer::Io;
 
 impl World<'_> {
     pub(super) fn on_wake(&mut self, node: NodeIndex) {
@@ -116,7 +116,7 @@ impl World<'_> {
             return;
         }
         if self.fabric.presence(node).power == Power::Up {
-            self.call(node, Call::Drained(id));
+            self.call(node, Control::Drained(id));
         } else {
             self.streams.repeat_drained(connection, &mut self.fabric);
         }
@@ -148,6 +148,15 @@ impl World<'_> {
         }
     }
 
+    /// Hands a control input to a running node, and leaves its outputs in the outbox. Returns whether the node runs.
+    pub(crate) fn tell(&mut self, node: NodeIndex, control: Control<'_>) -> bool {
+        let now = self.local_now(node);
+        let Some(state) = &mut self.nodes[node as usize] else { return false };
+        let mut cx = Cx { now, pool: &mut self.pool, out: &mut self.outbox };
+        state.handle(Input::Control(control), &mut cx);
+        true
+    }
+
     /// Hands a command to its node.
     pub(crate) fn feed_command(&mut self, node: NodeIndex, op: u64, command: Command) {
         self.feed(node, Input::Command { op: OpId(op), command });
@@ -157,7 +166,7 @@ impl World<'_> {
     pub(crate) fn feed(&mut self, node: NodeIndex, input: Input<'_>) {
         if self.observers.wants_facts && self.nodes[node as usize].is_some() {
             let arrived = match &input {
-                Input::Timeout => Arrived::Timeout,
+                Input::Timeout | Input::Control(_) => Arrived::Timeout,
                 Input::Stream { id, .. } => Arrived::Stream { peer: self.streams.peer(node, *id) },
                 Input::Command { op, .. } => Arrived::Command { op: op.0 },
                 Input::Datagram { .. } => unreachable!("datagrams are fed where they lie"),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use uwasa_consul_types::{Contact, JoinSchedule, JoinStatus, PoolJoins};
 use uwasa_core::command::Command;
-use uwasa_core::io::{Cx, OpId};
+use uwasa_core::io::{Control, OpId};
 use uwasa_core::pool::NodeId;
 use uwasa_core::retry::{JoinLoop, JoinRetry, Step};
 use uwasa_core::time::{Instant, duration_nanos};
@@ -186,13 +186,7 @@ impl World<'_> {
         let replays = self.driver_of(node).replays;
         let io = Io::RejoinSeeds { now: now.as_nanos(), op, seeds: &seeds, replays };
         self.observers.emit_io(node, io, view!(self));
-        if let Some(state) = &mut self.nodes[node as usize] {
-            state.rejoin_seeds(
-                OpId(op),
-                &seeds,
-                replays,
-                &mut Cx { now, pool: &mut self.pool, out: &mut self.outbox },
-            );
+        if self.tell(node, Control::RejoinSeeds { op: OpId(op), seeds: &seeds, replay: replays }) {
             self.after_input(node, Source::Own);
         }
     }

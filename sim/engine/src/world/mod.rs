@@ -59,7 +59,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::event::ShutDownReason;
-use uwasa_core::io::{OpId, Outbox};
+use uwasa_core::io::{Control, OpId, Outbox};
 use uwasa_core::node::Node;
 use uwasa_core::pool::Pool;
 use uwasa_core::rng::Rng;
@@ -381,8 +381,7 @@ impl<'a> World<'a> {
         if !self.clocks.is_empty() {
             let lag = self.clock_lag(node);
             let lost = lag - std::mem::replace(&mut self.hosts[node as usize].clock_lag, lag);
-            if let Some(state) = self.nodes[node as usize].as_mut().filter(|_| lost != 0) {
-                state.add_lost_time(lost);
+            if lost != 0 && self.tell(node, Control::LostTime(lost)) {
                 self.observers.emit_io(node, crate::observer::Io::LostTime(lost), view!(self));
             }
         }

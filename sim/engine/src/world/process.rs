@@ -6,8 +6,8 @@ use std::sync::Arc;
 use uwasa_core::config::StateRules;
 use uwasa_core::config::{Config, Identity, Options};
 use uwasa_core::event::ShutDownReason;
-use uwasa_core::internal::{Past, recall, set_baseline, with_replay};
-use uwasa_core::io::Cx;
+use uwasa_core::internal::{Past, set_baseline, with_replay};
+use uwasa_core::io::{Control, Cx, Input};
 use uwasa_core::node::{Node, WarmView};
 use uwasa_core::rng::Rng;
 use uwasa_core::snapshot::Restored;
@@ -117,7 +117,9 @@ impl World<'_> {
             Some(restored) => Node::restore(config, &identity, seed, restored, &mut cx),
             None => Node::new(config, identity, seed, &mut cx),
         };
-        past.iter().for_each(|it| recall(&mut built, it));
+        if let Some(past) = &past {
+            built.handle(Input::Control(Control::Recall(past)), &mut cx);
+        }
         self.nodes[node as usize] = Some(built);
         self.hosts[node as usize].clock_lag = self.clock_lag(node);
         let clocks = restored.as_ref().map(|it| it.clocks);
@@ -148,9 +150,7 @@ impl World<'_> {
 
     /// A process ends in good order; its host stays on.
     pub fn quit(&mut self, node: NodeIndex, how: End) {
-        let now = self.local_now(node);
-        if let Some(state) = self.nodes[node as usize].as_mut() {
-            state.stop(&mut Cx { now, pool: &mut self.pool, out: &mut self.outbox });
+        if self.tell(node, Control::Stop) {
             // All hosts share the outbox, so the notes about abandoned messages would count for the next one that has an input.
             while self.outbox.take_note().is_some() {}
             self.drain(node);

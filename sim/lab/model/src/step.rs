@@ -6,13 +6,12 @@ use bytes::Bytes;
 use uwasa_core::command::{Command, OpError, Reply};
 use uwasa_core::config::{Config, StateRules};
 use uwasa_core::event::Event;
-use uwasa_core::io::{Input, Output, StreamAction, StreamFailure, StreamId, StreamInput};
+use uwasa_core::io::{Control, Input, Output, StreamAction, StreamFailure, StreamId, StreamInput};
 use uwasa_core::node::Node;
 use uwasa_core::note::{Note, StreamPing};
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::snapshot::Record;
 use uwasa_core::trace::Trace;
-use uwasa_sim_engine::observer;
 use uwasa_sim_scenario::Nanos;
 
 use super::pipeline::Told;
@@ -123,6 +122,7 @@ impl Recording {
         let cause = match input {
             None => Cause::Start,
             Some(Input::Timeout) => Cause::Timeout,
+            Some(Input::Control(control)) => return self.begin_call(now, *control),
             Some(Input::Datagram { from, bytes }) => {
                 Cause::Datagram(*from, Bytes::copy_from_slice(bytes))
             }
@@ -144,14 +144,19 @@ impl Recording {
         self.0 = Some(Call { now, cause, outputs: Outputs::default() });
     }
 
-    pub(super) fn begin_call(&mut self, now: Nanos, call: observer::Call<'_>) {
+    pub(super) fn begin_call(&mut self, now: Nanos, call: Control<'_>) {
+        #[expect(
+            clippy::wildcard_enum_match_arm,
+            reason = "the world reports the others by themselves"
+        )]
         let cause = match call {
-            observer::Call::Message { to, payload } => Cause::Message(to.into(), payload.into()),
-            observer::Call::Send { to, payload } => Cause::Send(to.into(), payload.into()),
-            observer::Call::Drained(_) => Cause::Drained,
-            observer::Call::TestPath(member) => Cause::TestPath(member),
-            observer::Call::PingUnsent => Cause::PingUnsent,
-            observer::Call::MoveTo(addr) => Cause::MoveTo(addr),
+            Control::SendDatagram { to, payload } => Cause::Message(to.into(), payload.into()),
+            Control::SendMessage { to, payload } => Cause::Send(to.into(), payload[..].into()),
+            Control::Drained(_) => Cause::Drained,
+            Control::TestPath(member) => Cause::TestPath(member),
+            Control::PingUnsent => Cause::PingUnsent,
+            Control::MoveTo(addr) => Cause::MoveTo(addr),
+            other => unreachable!("the model has no rule for {other:?}"),
         };
         self.0 = Some(Call { now, cause, outputs: Outputs::default() });
     }
