@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::ids::{QueryId, StreamFailure};
+use crate::base::ids::{QueryId, StreamFailure};
 use crate::tags::Tags;
 
 /// A request of the application.

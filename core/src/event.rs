@@ -4,9 +4,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use crate::ids::{MemberStatus, NodeId, OpId, ProfileId, QueryId};
+use crate::base::ids::{MemberStatus, NodeId, OpId, ProfileId, QueryId};
+use crate::base::time::Instant;
 use crate::keyring::Keyring;
-use crate::time::Instant;
 
 /// One application event, in causal order.
 #[derive(Clone, PartialEq, Eq, Debug)]

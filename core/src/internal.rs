@@ -7,13 +7,12 @@ use crate::config::Config;
 pub use crate::config::state_rules::RULES;
 use crate::io::Outbox;
 use crate::node::Node;
+use crate::node::large_worlds::datagrams::Abridged;
 pub use crate::node::message::{
     MESSAGE_BYTES_MAX, MessageView, RECEIVER_ROOM, STRANGERS_MAX, fits_datagram,
 };
 pub use crate::node::old_events::{has_resumed_events, knows_age};
-use crate::node::sampled::Abridged;
 use crate::pool::Pool;
-use crate::sampler::Sampler;
 pub use crate::serf::events::admit::{Admission, Membership, Offer, admit};
 pub use crate::serf::events::known::Known;
 pub use crate::snapshot::past::{Past, write_claim};
@@ -21,6 +20,7 @@ pub use crate::sweeps::{Sweeps, forget_old_names};
 use crate::swim::{Baseline, WarmView};
 pub use crate::wire::frames;
 use crate::wire::packet::{ABRIDGED, Packer};
+use crate::wire::sampler::Sampler;
 
 /// The checksum of a datagram, which `packet_bytes_max` does not count.
 pub const CRC_HEADER_BYTES: usize = crate::wire::packet::CRC_HEADER_BYTES;

@@ -6,22 +6,22 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+pub use crate::base::ids::{OpId, QueryId, StreamFailure, StreamId};
+use crate::base::time::Instant;
 use crate::command::{Command, OpError, Reply};
 use crate::event::Event;
-pub use crate::ids::{OpId, QueryId, StreamFailure, StreamId};
 use crate::layer::Action;
 use crate::note::Note;
 use crate::pool::{NodeId, Pool};
 use crate::queue::Taken;
-use crate::sampler::Sampler;
 use crate::snapshot::Record;
 use crate::snapshot::past::Past;
 use crate::swim::{Baseline, PackedFact};
-use crate::time::Instant;
 use crate::trace::Trace;
 use crate::wire::frames::cost;
 use crate::wire::lzw::Cache;
 use crate::wire::packet::{Packer, Unpacked};
+use crate::wire::sampler::Sampler;
 use crate::wire::told::Tables;
 
 /// The context of one call to a node: the time, the pool and the outbox.

@@ -31,18 +31,18 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
+use crate::base::ids::{OpId, QueryId};
+use crate::base::rng::Rng;
+use crate::base::time::Instant;
+use crate::base::timers::Timers;
 use crate::command::{OpError, Reply};
 use crate::config::Config;
 use crate::event::{Event, ShutDownReason};
-use crate::ids::{OpId, QueryId};
 use crate::keyring::Keyring;
 use crate::note::Note;
 use crate::pool::{NodeId, Pool, ProfileId, WireAddr};
-use crate::rng::Rng;
 use crate::snapshot::Record as SnapshotRecord;
 use crate::stats::Stats;
-use crate::time::Instant;
-use crate::timers::Timers;
 use crate::trace::Trace;
 
 /// What one call may touch besides the layers themselves.

@@ -43,6 +43,7 @@
 // The program in the README is compiled and run like those above.
 #![cfg_attr(doctest, doc = include_str!("../README.md"))]
 
+mod base;
 #[cfg(feature = "bench")]
 #[doc(hidden)]
 pub mod bench {
@@ -51,29 +52,19 @@ pub mod bench {
 
     pub use crate::queue::bench::Queue;
 }
-#[doc(hidden)]
-pub mod collections;
 pub mod command;
 pub mod config;
 pub mod coordinate;
-#[doc(hidden)]
-pub mod duration;
 pub mod event;
-mod idmap;
-mod ids;
 #[doc(hidden)]
 pub mod internal;
 pub mod io;
 pub mod keyring;
 mod layer;
 #[doc(hidden)]
-pub mod math;
-#[doc(hidden)]
 pub mod msg;
 pub mod node;
 pub mod note;
-#[doc(hidden)]
-pub mod paged;
 #[doc(hidden)]
 pub mod pattern {
     //! Regular expressions with Go's semantics and bounded cost.
@@ -85,9 +76,6 @@ mod queue;
 #[doc(hidden)]
 pub mod recording;
 pub mod retry;
-#[doc(hidden)]
-pub mod rng;
-mod sampler;
 mod serf;
 pub mod snapshot;
 pub mod stats;
@@ -96,11 +84,12 @@ mod swim;
 pub mod tags;
 #[cfg(test)]
 mod testing;
-pub mod text;
-pub mod time;
-pub mod timers;
 pub mod trace;
 #[doc(hidden)]
 pub mod why;
 #[doc(hidden)]
 pub mod wire;
+
+#[doc(hidden)]
+pub use base::{collections, duration, math, paged, rng};
+pub use base::{text, time, timers};

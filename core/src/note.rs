@@ -7,8 +7,8 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::ids::{NodeId, StreamId, Vsn};
 use crate::command::JoinFailure;
-use crate::ids::{NodeId, StreamId, Vsn};
 use crate::msg::serf::SerfMessageType;
 use crate::msg::swim::MessageType;
 use crate::wire::msgpack::DecodeErrorKind;

@@ -6,7 +6,7 @@
 use core::net::SocketAddr;
 use core::time::Duration;
 
-use crate::time::Instant;
+use crate::base::time::Instant;
 
 /// The first pause between two attempts. A seed may be only a moment late.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);

@@ -4,11 +4,11 @@
 
 use core::time::Duration;
 
+use crate::base::time::Instant;
 use crate::config::Config;
 use crate::node::Node;
 use crate::pool::Pool;
 use crate::recording::Recorder;
-use crate::time::Instant;
 use crate::why::Evidence;
 
 /// So many old profiles or names are not worth a sweep.

@@ -5,7 +5,7 @@ use std::collections::btree_map;
 
 use serde::{Deserialize, Serialize};
 
-use crate::collections::CollectTree as _;
+use crate::base::collections::CollectTree as _;
 
 /// The tag that each process of an embedded member draws anew, if it announces its restarts.
 pub const BOOT_TAG: &str = "_boot";

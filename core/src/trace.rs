@@ -4,10 +4,10 @@ use core::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
+pub use crate::base::ids::MemberStatus;
+use crate::base::ids::{NodeId, ProfileId, QueryId};
+use crate::base::time::Instant;
 use crate::event::MemberEventKind;
-pub use crate::ids::MemberStatus;
-use crate::ids::{NodeId, ProfileId, QueryId};
-use crate::time::Instant;
 
 /// A member's state as SWIM keeps it. The numbers are the wire's.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]

@@ -20,7 +20,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::ids::Vsn;
+use crate::base::ids::Vsn;
 use crate::keyring::Keyring;
 use admission::Admission;
 pub use admission::Candidate;

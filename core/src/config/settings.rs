@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use super::state_rules::RULES;
 use super::{Options, StateRules};
-use crate::duration;
+use crate::base::duration;
 
 /// The type of a setting.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

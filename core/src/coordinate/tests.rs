@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use serde_json::Value;
 
 use super::*;
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 fn cases() -> Vec<Value> {
     let vectors: Value = serde_json::from_str(include_str!("../../tests/vectors/serf.json"))

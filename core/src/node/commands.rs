@@ -3,13 +3,13 @@
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
-use super::seek::SeedCheck;
+use super::healing::SeedCheck;
 use super::{Node, Turn};
+use crate::base::time::{Instant, MILLISECOND};
+use crate::base::timers::TimerKind;
 use crate::command::{Command, JoinFailure, OpError, Reply};
 use crate::io::OpId;
 use crate::serf::Life;
-use crate::time::{Instant, MILLISECOND};
-use crate::timers::TimerKind;
 
 /// How long a seed is waited for before the next one is tried beside it: a silent seed takes `tcp_timeout`, and there may
 /// be many of them.

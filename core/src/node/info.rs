@@ -3,9 +3,9 @@
 use core::net::SocketAddr;
 
 use super::Node;
+use crate::base::time::Instant;
 use crate::config::Config;
 use crate::pool::{NodeId, Pool};
-use crate::time::Instant;
 use crate::trace::QueueKind;
 
 /// The statistics that `serf info` shows.

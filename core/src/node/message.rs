@@ -22,13 +22,13 @@ use core::net::SocketAddr;
 use bytes::Bytes;
 
 use super::{Node, Turn, packet_rules};
+use crate::base::time::{Instant, SECOND};
+use crate::base::timers::TimerKind;
 use crate::config::Config;
 use crate::event::{MemberEvent, MemberEventKind};
 use crate::io::{Cx, Message, StreamId, StreamInput};
 use crate::layer::{Send, UserSend};
 use crate::stats::{DropReason, bump_by};
-use crate::time::{Instant, SECOND};
-use crate::timers::TimerKind;
 use crate::wire::frames::{LONG, SHORT};
 use crate::wire::packet::PacketRules;
 use env::{DATAGRAM_OVERHEAD, Env, Route, head, take_names};

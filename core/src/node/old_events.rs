@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::Node;
 use super::sessions::Role;
-use crate::collections::CollectTree as _;
+use crate::base::collections::CollectTree as _;
+use crate::base::time::Moment;
 use crate::msg::serf::UserEventMessage;
 use crate::pool::Pool;
-use crate::time::Moment;
 use crate::trace::MemberStatus;
 use crate::wire::serf::State;
 

@@ -4,7 +4,7 @@ use core::net::SocketAddr;
 
 use smallvec::SmallVec;
 
-use super::sampled::Abridged;
+use super::large_worlds::datagrams::Abridged;
 use super::{Node, Turn};
 use crate::config::{Mutant, NAME_BYTES_KEPT_MAX};
 use crate::layer::{Action, Name, Send};
@@ -126,7 +126,7 @@ impl Node {
         payload: Option<&[u8]>,
         turn: &mut Turn<'_>,
     ) {
-        if let Some(node) = super::paths::tested_member(seq_no) {
+        if let Some(node) = super::path_check::tested_member(seq_no) {
             return turn.out.note(|| Note::PathAcked { node });
         }
         let has_burst = self.serf.outgoing.has_burst(self.now);

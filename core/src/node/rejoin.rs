@@ -10,11 +10,11 @@
 use core::net::SocketAddr;
 
 use super::{Node, Turn};
+use crate::base::time::{Instant, MILLISECOND, SECOND};
+use crate::base::timers::TimerKind;
 use crate::pool::Pool;
 use crate::serf::Life;
 use crate::snapshot::past::Past;
-use crate::time::{Instant, MILLISECOND, SECOND};
-use crate::timers::TimerKind;
 use crate::trace::Trace;
 
 /// When the second look begins. The first attempts are mostly over by then, and the news of them has spread.

@@ -3,10 +3,10 @@
 use core::net::SocketAddr;
 use std::collections::BTreeMap;
 
+use crate::base::time::Instant;
 use crate::io::{OpId, StreamId};
 use crate::note::Purpose;
 use crate::pool::{NodeId, ProfileId};
-use crate::time::Instant;
 use crate::wire::stream::StreamReader;
 
 /// What a session is for.

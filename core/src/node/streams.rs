@@ -5,18 +5,18 @@
 
 use core::net::SocketAddr;
 
-use super::abridged::Expanded;
+use super::large_worlds::states::Expanded;
 use super::message::STREAM_TYPE;
 use super::sessions::{Role, Sender, Session};
 use super::{Node, Turn, packet_rules};
+use crate::base::time::Instant;
+use crate::base::timers::TimerKind;
 use crate::command::JoinFailure;
 use crate::io::{OpId, Scratch, StreamAction, StreamFailure, StreamId, StreamInput};
 use crate::msg::swim::{Ack, ErrorReply, MessageType, Ping};
 use crate::note::{Note, Purpose, StreamPing};
 use crate::pool::{NodeId, Pool, ProfileId};
 use crate::stats::{DropReason, bump_by};
-use crate::time::Instant;
-use crate::timers::TimerKind;
 use crate::wire::stream::{
     StreamError, StreamMessage, abridged_len, encode_stream_cached, goes_plain,
 };

@@ -34,15 +34,15 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::*;
+use crate::base::ids::OpId;
+use crate::base::time::{MILLISECOND, SECOND};
 use crate::command::{Command, JoinFailure, OpError, Reply};
 use crate::config::{Config, Options, StateRules};
 use crate::event::MemberEventKind;
-use crate::ids::OpId;
 use crate::io::{Output, StreamAction, StreamFailure, StreamId, StreamInput};
 use crate::keyring::{Key, Keyring};
 use crate::snapshot::Record;
 use crate::stats::DropReason;
-use crate::time::{MILLISECOND, SECOND};
 use crate::why::Source;
 use crate::wire::tags;
 

@@ -4,7 +4,7 @@ use core::cmp::Reverse;
 
 use smallvec::SmallVec;
 
-use crate::paged::Group;
+use crate::base::paged::Group;
 
 /// Broadcasts that only their age tells apart. The order is that of sending.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 
 use super::buckets::Class;
 use super::{BroadcastQueue, Take, Taken};
-use crate::paged::Group;
+use crate::base::paged::Group;
 
 #[derive(Clone, Copy)]
 struct Place {

@@ -7,7 +7,7 @@
 //! - If more than 32 user events are queued, their bytes count 8 times, so a flood yields to refutations and queries.
 //! - If a gossip round reaches all members, the queues choose in the same order for all packets of that round.
 
-use crate::time::Instant;
+use crate::base::time::Instant;
 
 /// In a cold start every member has an intent, and with an equal share those would halve the speed of joins.
 const INTENT_WEIGHT: u32 = 32;

@@ -1,7 +1,7 @@
 //! The entries of a broadcast queue.
 
 use super::buckets::{Buckets, Class};
-use crate::paged::{Group, PagedMap};
+use crate::base::paged::{Group, PagedMap};
 use crate::pool::NodeId;
 
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::math::retransmit_limit;
+use crate::base::math::retransmit_limit;
 
 fn take<T: Clone>(queue: &mut BroadcastQueue<T>, room: usize, limit: u32) -> (Vec<T>, Vec<T>) {
     let (mut sent, mut done) = (Vec::new(), Vec::new());
@@ -166,7 +166,7 @@ impl Naive {
 
 #[test]
 fn a_backlog_that_is_superseded_and_reloaded_equals_the_naive_model() {
-    let mut rng = crate::rng::Rng::from_seed([5; 32]);
+    let mut rng = crate::base::rng::Rng::from_seed([5; 32]);
     let (mut queue, mut naive) = (BroadcastQueue::default(), Naive { entries: Vec::new() });
     let mut newest = [0; 150];
     for id in 1..10_000 {

@@ -1,9 +1,9 @@
 //! Answers a question to a running agent from its recording and its memory.
 
 use super::{Recorder, Recording};
+use crate::base::time::Instant;
 use crate::node::Node;
 use crate::pool::Pool;
-use crate::time::Instant;
 use crate::why::{Account, Dated, Explanation, NOT_AT_THAT_TIME};
 
 const UNREADABLE: &str =

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::ring::{self, Header, Ring, VERSION, Write};
+use crate::base::time::{Instant, MILLISECOND, SECOND};
 use crate::io::{Outbox, Stored};
 use crate::node::Node;
 use crate::pool::{NodeId, Pool};
-use crate::time::{Instant, MILLISECOND, SECOND};
 use crate::trace::{ProbeOutcome, Trace};
 use crate::why::{Conclusions, Dated, Source, Witness};
 

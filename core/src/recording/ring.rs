@@ -20,7 +20,7 @@
 use lz4_flex::block::{compress_prepend_size, decompress, uncompressed_size};
 use thiserror::Error;
 
-use crate::collections::Order as _;
+use crate::base::collections::Order as _;
 
 /// Version of the format that is written. All earlier ones are read too.
 pub const VERSION: u32 = 3;

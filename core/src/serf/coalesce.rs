@@ -19,10 +19,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use smallvec::SmallVec;
 
-use crate::collections::Order as _;
+use crate::base::collections::Order as _;
+use crate::base::ids::{NodeId, ProfileId};
+use crate::base::time::Instant;
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, UserEvent};
-use crate::ids::{NodeId, ProfileId};
-use crate::time::Instant;
 
 /// Most user events that are held back; one more, and all are delivered early.
 const USER_EVENTS_MAX: usize = 4_096;

@@ -4,10 +4,10 @@
 
 use hashbrown::hash_map::Entry;
 
+use crate::base::idmap::IdMap;
+use crate::base::ids::NodeId;
+use crate::base::rng::Rng;
 use crate::coordinate::{Coordinate, Latencies, Rejected, Vivaldi};
-use crate::idmap::IdMap;
-use crate::ids::NodeId;
-use crate::rng::Rng;
 use crate::stats::{DropReason, Stats, bump};
 use crate::wire::coordinate::decode_ping_payload;
 

@@ -13,13 +13,13 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::clock::LamportClock;
-use crate::collections::Order as _;
+use crate::base::collections::Order as _;
+use crate::base::time::Moment;
 use crate::command::OpError;
 use crate::config::{Config, USER_EVENT_BYTES_CEILING};
 use crate::event::UserEvent;
 use crate::msg::serf::UserEventMessage;
 use crate::stats::{DropReason, Stats, bump};
-use crate::time::Moment;
 use crate::trace::EventPath;
 use crate::wire::serf::{encode_user_event, user_event_len};
 

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use regex::{Regex, RegexBuilder};
 use thiserror::Error;
 
-use crate::time::{Instant, MILLISECOND, SECOND};
+use crate::base::time::{Instant, MILLISECOND, SECOND};
 
 mod dialect;
 

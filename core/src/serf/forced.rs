@@ -14,17 +14,17 @@
 
 use core::time::Duration;
 
+use crate::base::idmap::IdMap;
+use crate::base::ids::OpId;
+use crate::base::time::Instant;
+use crate::base::timers::TimerKind;
 use crate::command::{OpError, Reply};
-use crate::idmap::IdMap;
-use crate::ids::OpId;
 use crate::layer::{Send, SwimCx, UserSend};
 use crate::msg::serf::LeaveIntent;
 use crate::pool::NodeId;
 use crate::serf::leave::{Broadcast, done};
 use crate::serf::{Life, Serf};
 use crate::swim::Swim;
-use crate::time::Instant;
-use crate::timers::TimerKind;
 use crate::trace::{MemberStatus, QueueKind};
 
 use crate::wire::serf::encode_leave_intent;

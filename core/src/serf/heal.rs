@@ -10,14 +10,14 @@ mod schedule;
 use core::net::SocketAddr;
 use std::collections::VecDeque;
 
+use crate::base::time::{Instant, SECOND, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::config::Mutant;
 use crate::layer::{Action, SwimCx};
 use crate::pool::NodeId;
 use crate::serf::{Life, Serf};
 use crate::stats::bump;
 use crate::swim::Swim;
-use crate::time::{Instant, SECOND, duration_nanos};
-use crate::timers::TimerKind;
 use crate::trace::{MemberStatus, Trace};
 
 /// Most reaped members that are remembered.

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::base::time::Instant;
 use crate::stats::{DropReason, Stats};
-use crate::time::Instant;
 use crate::trace::IntentKind;
 
 /// Most names kept. Honest clusters hold a few; a flood of invented names must not eat the memory.

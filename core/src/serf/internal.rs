@@ -11,7 +11,7 @@ use keyring::KeyChange;
 use keys::KeyOps;
 pub(super) use keys::KeyTask;
 
-use crate::ids::{OpId, QueryId};
+use crate::base::ids::{OpId, QueryId};
 use crate::keyring::Keyring;
 use crate::layer::SwimCx;
 use crate::serf::Serf;

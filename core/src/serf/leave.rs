@@ -2,16 +2,16 @@
 //!
 //! docs/protocol.md, "Leave". A leave is: intent spread, departure spread, a last wait. Each wait has an end.
 
+use crate::base::ids::OpId;
+use crate::base::time::Instant;
+use crate::base::timers::TimerKind;
 use crate::command::{OpError, Reply};
-use crate::ids::OpId;
 use crate::layer::{Action, SwimCx};
 use crate::msg::serf::LeaveIntent;
 use crate::queue::Ticket;
 use crate::serf::{Life, Serf};
 use crate::swim::Swim;
 use crate::tags::Tags;
-use crate::time::Instant;
-use crate::timers::TimerKind;
 use crate::trace::{EventPath, MemberStatus, QueueKind};
 use crate::wire::serf::encode_leave_intent;
 use crate::wire::tags;

@@ -14,13 +14,13 @@
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
 
-use crate::collections::CollectTree as _;
+use crate::base::collections::CollectTree as _;
+use crate::base::time::{Instant, duration_nanos};
 use crate::layer::SwimCx;
 use crate::note::Note;
 use crate::pool::{NodeId, Pool};
 use crate::serf::Serf;
 use crate::swim::Swim;
-use crate::time::{Instant, duration_nanos};
 
 /// A failure is recent for this many probe intervals, and a mass failure ends this long after its cause.
 const WINDOW: u64 = 30;

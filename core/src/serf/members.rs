@@ -7,18 +7,18 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use crate::base::paged::{IdSet, PagedMap};
+use crate::base::time::{Instant, duration_nanos, next_tick};
+use crate::base::timers::TimerKind;
 use crate::config::{Mutant, NAME_BYTES_KEPT_MAX};
 use crate::event::{EventMember, MemberEventKind};
 use crate::layer::{Action, SwimCx};
 use crate::msg::serf::{JoinIntent, LeaveIntent};
-use crate::paged::{IdSet, PagedMap};
 use crate::pool::NodeId;
 use crate::serf::forced::Forced;
 use crate::serf::{Life, Serf};
 use crate::stats::{DropReason, bump};
 use crate::swim::{Record, Swim};
-use crate::time::{Instant, duration_nanos, next_tick};
-use crate::timers::TimerKind;
 use crate::trace::{EventPath, IntentKind, MemberStatus, QueueKind, Trace};
 use crate::wire::serf::encode_join_intent;
 

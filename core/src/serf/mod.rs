@@ -28,17 +28,17 @@ pub(crate) mod state;
 
 use bytes::Bytes;
 
+use crate::base::rng::Rng;
+use crate::base::time::{Moment, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::command::OpError;
 use crate::config::{Config, Mutant, TimerPhase};
 use crate::event::UserEvent;
 use crate::keyring::Keyring;
 use crate::layer::{Action, SwimCx, Upcall};
 use crate::msg::serf::UserEventMessage;
-use crate::rng::Rng;
 use crate::snapshot::Clocks;
 use crate::swim::Swim;
-use crate::time::{Moment, duration_nanos};
-use crate::timers::TimerKind;
 use crate::trace::{EventPath, QueueKind};
 use crate::wire::serf::encode_user_event;
 use clock::LamportClock;

@@ -13,14 +13,14 @@ use bytes::Bytes;
 use smallvec::SmallVec;
 
 use super::order::rank;
+use crate::base::math::retransmit_limit;
+use crate::base::time::{Instant, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::config::Config;
 use crate::layer::SwimCx;
-use crate::math::retransmit_limit;
 use crate::queue::{BroadcastQueue, Shares, Take, Taken, Ticket};
 use crate::stats::{bump, bump_by};
 use crate::swim::Swim;
-use crate::time::{Instant, duration_nanos};
-use crate::timers::TimerKind;
 use crate::trace::{QueueKind, Trace};
 
 pub(crate) const KINDS: [QueueKind; 3] = [QueueKind::Intent, QueueKind::Query, QueueKind::Event];

@@ -14,15 +14,15 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use crate::base::ids::OpId;
+use crate::base::time::{Instant, SECOND};
 use crate::command::{OpError, Reply};
 use crate::config::Config;
-use crate::ids::OpId;
 use crate::layer::SwimCx;
 use crate::queue::Ticket;
 use crate::serf::leave::done;
 use crate::serf::{Life, Serf};
 use crate::swim::Swim;
-use crate::time::{Instant, SECOND};
 use crate::trace::{EventPath, QueueKind};
 
 /// During a flood the queue may hold this fraction of the Lamport window. The rest is for receivers that lag behind.

@@ -2,6 +2,8 @@
 //!
 //! docs/protocol.md, "Event pipeline". The snapshot hears everything before it is coalesced, internal queries too.
 
+use crate::base::time::Instant;
+use crate::base::timers::TimerKind;
 use crate::config::{Config, Mutant};
 use crate::event::{Event, EventMember, MemberEvent, MemberEventKind, QueryEvent, UserEvent};
 use crate::layer::{Action, SwimCx};
@@ -11,8 +13,6 @@ use crate::serf::Serf;
 use crate::serf::coalesce::{MemberCoalescer, UserCoalescer};
 use crate::snapshot::{CLOCK_INTERVAL, Clocks, Record, Recorder};
 use crate::stats::bump;
-use crate::time::Instant;
-use crate::timers::TimerKind;
 use crate::trace::{EventPath, Trace};
 
 /// What events pass through. Each part is there only if the settings ask for it.

@@ -19,7 +19,7 @@ use ask::Own;
 pub(super) use ask::{Purpose, default_timeout};
 use ring::{Place, Ring};
 
-use crate::ids::QueryId;
+use crate::base::ids::QueryId;
 use crate::serf::clock::LamportClock;
 use crate::serf::filter::Patterns;
 use crate::stats::{DropReason, Stats, bump};

@@ -18,12 +18,12 @@ use bytes::Bytes;
 use super::Serf;
 use super::order::{Rank, rank};
 use super::query::INTERNAL_PREFIX;
-use crate::collections::Order as _;
+use crate::base::collections::Order as _;
+use crate::base::time::{Instant, duration_nanos};
 use crate::layer::SwimCx;
 use crate::msg::serf::{QUERY_FLAG_RESENT, QueryMessage};
 use crate::queue::Ticket;
 use crate::swim::Swim;
-use crate::time::{Instant, duration_nanos};
 use crate::trace::QueueKind;
 use crate::wire::serf::{decode_query, encode_query};
 

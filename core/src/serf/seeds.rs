@@ -32,14 +32,14 @@
 use core::net::SocketAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::collections::CollectTree as _;
+use crate::base::collections::CollectTree as _;
+use crate::base::time::{Instant, SECOND};
 use crate::config::StateRules;
 use crate::layer::SwimCx;
 use crate::note::Note;
 use crate::pool::{NodeId, Pool};
 use crate::serf::Serf;
 use crate::swim::Swim;
-use crate::time::{Instant, SECOND};
 use crate::trace::MemberStatus;
 use crate::wire::standing::Standing;
 

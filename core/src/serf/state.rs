@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 
 use super::events::admit::Offer;
-use crate::collections::Order as _;
+use crate::base::collections::Order as _;
+use crate::base::time::{Instant, Moment};
 use crate::config::Mutant;
 use crate::layer::SwimCx;
 use crate::msg::serf::{JoinIntent, LeaveIntent, UserEventMessage};
@@ -13,7 +14,6 @@ use crate::pool::{NodeId, Pool};
 use crate::serf::{Life, Serf};
 use crate::stats::DropReason;
 use crate::swim::Swim;
-use crate::time::{Instant, Moment};
 use crate::trace::EventPath;
 use crate::wire::serf::{State, StateEncoder, StatusLTimes};
 

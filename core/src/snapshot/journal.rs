@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use super::past::write_claim;
 use super::{Clocks, Record, Restored, signature, write_alive};
-use crate::time::{Instant, duration_nanos};
+use crate::base::time::{Instant, duration_nanos};
 
 /// Size in bytes below which Serf never compacts a snapshot.
 pub const COMPACT_BYTES_MIN: u64 = 128 * 1_024;

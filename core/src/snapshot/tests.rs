@@ -2,7 +2,7 @@ mod properties;
 mod recorded;
 
 use super::*;
-use crate::time::{Instant, MILLISECOND, SECOND};
+use crate::base::time::{Instant, MILLISECOND, SECOND};
 
 /// A file that carries out what a journal asks for.
 #[derive(Clone, Debug, Default)]

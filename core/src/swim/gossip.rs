@@ -1,14 +1,14 @@
 //! Gossip: when it ticks, whom it goes to, and which facts ride along.
 
+use crate::base::math::retransmit_limit;
+use crate::base::time::{Instant, duration_nanos, next_tick};
+use crate::base::timers::TimerKind;
 use crate::config::{Config, Mutant};
 use crate::layer::{Send, SwimCx};
-use crate::math::retransmit_limit;
 use crate::pool::NodeId;
 use crate::queue::{BroadcastQueue, Take, Taken};
 use crate::swim::table::VsnCount;
 use crate::swim::{MemberTable, PackedFact, Swim};
-use crate::time::{Instant, duration_nanos, next_tick};
-use crate::timers::TimerKind;
 use crate::trace::MemberState;
 
 impl Swim {

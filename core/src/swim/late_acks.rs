@@ -17,9 +17,9 @@
 //!
 //! No late ack revives a dead member.
 
+use crate::base::time::{Instant, duration_nanos};
 use crate::layer::SwimCx;
 use crate::swim::suspicion::Sent;
-use crate::time::{Instant, duration_nanos};
 
 /// The acks of this many ended probes are still recognized.
 const ENDED_MAX: usize = 8;

@@ -15,9 +15,9 @@
 //! makes the node *congested* for ten probe intervals. A congested node assumes no loss, and starts no search, because more transmissions
 //! do harm on a full line.
 
+use crate::base::time::Instant;
 use crate::layer::SwimCx;
 use crate::swim::Swim;
-use crate::time::Instant;
 use crate::trace::MemberState;
 
 /// An ack counts for so many probe intervals.

@@ -3,6 +3,8 @@
 
 use bytes::Bytes;
 
+use crate::base::time::duration_nanos;
+use crate::base::timers::TimerKind;
 use crate::config::{Config, Mutant};
 use crate::layer::{Action, Name, Rival, SwimCx, Upcall};
 use crate::msg::swim::{Dead, Suspect};
@@ -14,8 +16,6 @@ use crate::swim::precedence::{Address, Claim, DeadName, Known, Says, Verdict, Wh
 use crate::swim::suspicion::Suspicion;
 use crate::swim::verify::set_due;
 use crate::swim::{Fact, Member, Swim};
-use crate::time::duration_nanos;
-use crate::timers::TimerKind;
 use crate::trace::{Accusation, Cause, MemberState, Trace};
 use crate::wire::swim::{alive_len, dead_len, suspect_len};
 

@@ -29,15 +29,15 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
+use crate::base::idmap::IdMap;
+use crate::base::paged::{IdSet, PagedMap};
+use crate::base::rng::Rng;
+use crate::base::time::{Instant, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::config::{Config, Identity, StateRules, TimerPhase};
-use crate::idmap::IdMap;
 use crate::layer::{Name, SwimCx};
-use crate::paged::{IdSet, PagedMap};
 use crate::pool::{NodeId, Pool, Profile, ProfileId, WireAddr};
 use crate::queue::{BroadcastQueue, Ticket};
-use crate::rng::Rng;
-use crate::time::{Instant, duration_nanos};
-use crate::timers::TimerKind;
 use crate::trace::{Cause, MemberState, MemberStatus, Trace};
 
 use awareness::Awareness;

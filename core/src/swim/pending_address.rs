@@ -5,11 +5,11 @@
 //!
 //! That needs `dead_names_move`, and a claim with a greater incarnation. The claim is kept for 30 probe intervals.
 
+use crate::base::time::{Instant, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::layer::SwimCx;
 use crate::pool::{NodeId, Profile};
 use crate::swim::{AliveClaim, Member, Swim};
-use crate::time::{Instant, duration_nanos};
-use crate::timers::TimerKind;
 use crate::trace::Cause;
 
 /// A claim counts for so many probe intervals: a clone that has given way must not come back when its original dies.

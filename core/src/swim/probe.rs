@@ -8,6 +8,8 @@
 
 use core::net::SocketAddr;
 
+use crate::base::time::{Instant, duration_nanos};
+use crate::base::timers::{TimerKind, Timers};
 use crate::config::Mutant;
 use crate::layer::{Name, Send, SwimCx};
 use crate::note::Note;
@@ -16,8 +18,6 @@ use crate::stats::{DropReason, bump};
 use crate::swim::reach::Nacks;
 use crate::swim::suspicion::Sent;
 use crate::swim::{Member, Swim};
-use crate::time::{Instant, duration_nanos};
-use crate::timers::{TimerKind, Timers};
 use crate::trace::{Cause, MemberState, ProbeOutcome, Trace};
 
 /// Lowest announced protocol maximum of a peer that understands stream pings.

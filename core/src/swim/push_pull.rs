@@ -1,12 +1,12 @@
 //! Anti-entropy: when full state is exchanged, which exchanges are refused, and how the remote state is merged.
 
+use crate::base::math::push_pull_interval;
+use crate::base::time::duration_nanos;
+use crate::base::timers::TimerKind;
 use crate::config::Mutant;
 use crate::layer::{Name, Send, SwimCx};
-use crate::math::push_pull_interval;
 use crate::pool::{NodeId, Vsn};
 use crate::swim::{AliveClaim, Swim};
-use crate::time::duration_nanos;
-use crate::timers::TimerKind;
 use crate::trace::{Cause, MemberState};
 
 /// One entry of a remote state, checked for form.

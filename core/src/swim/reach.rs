@@ -23,13 +23,13 @@
 
 use smallvec::SmallVec;
 
+use crate::base::time::{Instant, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::layer::{Send, SwimCx};
 use crate::note::Note;
 use crate::pool::NodeId;
 use crate::swim::Swim;
 use crate::swim::gossip::hears_gossip;
-use crate::time::{Instant, duration_nanos};
-use crate::timers::TimerKind;
 
 /// A search sends `BATCH` pings at a time, and that `BATCHES_PER_ROUND` times per gossip interval: 100 a second in a LAN.
 const BATCH: usize = 4;

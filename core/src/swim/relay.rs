@@ -2,11 +2,11 @@
 
 use core::net::SocketAddr;
 
+use crate::base::time::Instant;
+use crate::base::timers::TimerKind;
 use crate::layer::{Name, Send, SwimCx};
 use crate::stats::DropReason;
 use crate::swim::Swim;
-use crate::time::Instant;
-use crate::timers::TimerKind;
 
 /// Most relayed probes at once; a flood of requests beyond it is dropped and counted.
 const RELAYS_MAX: usize = 4_096;

@@ -7,8 +7,8 @@
 //! jitter of ±50 %. After 15 s it is regular again. These times scale with the shorter of `push_pull_interval` and `reconnect_interval`.
 //! In the long run, a regular period has at most 16 early push/pulls.
 
-use crate::rng::Rng;
-use crate::time::Instant;
+use crate::base::rng::Rng;
+use crate::base::time::Instant;
 
 /// So many returns within a window are a burst.
 const BURST: u32 = 16;
@@ -53,7 +53,7 @@ impl Returns {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::SECOND;
+    use crate::base::time::SECOND;
 
     const BASE: u64 = 30 * SECOND;
     const PERIOD: u64 = 7 * BASE;

@@ -9,11 +9,11 @@
 //! With `ring_gossip`, the neighbors of the three rounds are the next live member, then the previous one, and then the second next. That
 //! rule does not apply with `gossip_nodes = 1`, or if a round reaches all members anyway.
 
+use crate::base::time::{Instant, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::layer::SwimCx;
 use crate::pool::NodeId;
 use crate::swim::Swim;
-use crate::time::{Instant, duration_nanos};
-use crate::timers::TimerKind;
 use crate::trace::MemberState;
 
 /// Gossip rounds in a row. Each takes the place of a later tick, so that a storm is sent at Serf's rate and in full packets. A

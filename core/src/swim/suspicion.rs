@@ -5,9 +5,9 @@ mod accusers;
 use smallvec::SmallVec;
 
 use self::accusers::{Accusers, Tally, short_hash};
+use crate::base::math::{shrunk_suspicion, suspicion_timeout};
+use crate::base::time::{Instant, SECOND, duration_nanos};
 use crate::config::Config;
-use crate::math::{shrunk_suspicion, suspicion_timeout};
-use crate::time::{Instant, SECOND, duration_nanos};
 
 /// `suspicion_mult` × `probe_interval` of the LAN profile, in nanoseconds.
 const LAN_TIMEOUT: u64 = 4 * SECOND;
@@ -207,8 +207,8 @@ impl Suspicion {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::time::SECOND;
     use crate::config::Options;
-    use crate::time::SECOND;
 
     fn suspicion(n: usize) -> Suspicion {
         let config = Options::lan().validate().expect("a preset");

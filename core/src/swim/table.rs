@@ -7,11 +7,11 @@ mod rows;
 
 use smallvec::SmallVec;
 
-use crate::collections::Order as _;
-use crate::paged::PagedMap;
+use crate::base::collections::Order as _;
+use crate::base::paged::PagedMap;
+use crate::base::rng::Rng;
+use crate::base::time::Instant;
 use crate::pool::{NodeId, Pool, ProfileId, Vsn};
-use crate::rng::Rng;
-use crate::time::Instant;
 use crate::trace::{MemberState, MemberStatus};
 
 pub(crate) use baseline::Baseline;

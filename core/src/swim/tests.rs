@@ -5,14 +5,14 @@ use core::time::Duration;
 use serde_json::Value;
 
 use super::*;
+use crate::base::math;
+use crate::base::time::{MILLISECOND, SECOND};
+use crate::base::timers::Timers;
 use crate::config::Options;
 use crate::layer::{Action, Upcall};
-use crate::math;
 use crate::pool::Vsn;
 use crate::stats::Stats;
 use crate::testing::{like_serf, vectors};
-use crate::time::{MILLISECOND, SECOND};
-use crate::timers::Timers;
 
 struct World {
     now: Instant,

@@ -24,14 +24,14 @@
 //!
 //! Leaves are not verified. A node that hears nobody still declares the others dead in the end, but they do not accept that.
 
+use crate::base::time::{Instant, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::layer::{Name, Send, SwimCx};
 use crate::note::Note;
 use crate::pool::NodeId;
 use crate::swim::merge::trace_suspicion;
 use crate::swim::suspicion::{Check, Sent, Suspicion};
 use crate::swim::{Member, Swim};
-use crate::time::{Instant, duration_nanos};
-use crate::timers::TimerKind;
 use crate::trace::{Cause, MemberState};
 
 /// A node that follows a verdict before its own shortest timeout sends this many pings. They make up for the time in which gossip

@@ -8,8 +8,8 @@ use super::evidence::{Entry, Evidence, What};
 use super::observer::Observer;
 use super::timeline::Timeline;
 use super::{Explanation, Observation, View};
+use crate::base::time::Instant;
 use crate::pool::{NodeId, Pool};
-use crate::time::Instant;
 
 /// All that a recorded agent has observed, across its restarts. The ids and the clock are the account's own, because a node
 /// reuses the ids of reaped members, and each process starts its clock at zero.

@@ -5,8 +5,8 @@
 use super::evidence::{Entry, What};
 use super::link::{Link, Outage};
 use super::{Diagnosis, View};
+use crate::base::time::{Instant, SECOND};
 use crate::note::StreamPing;
-use crate::time::{Instant, SECOND};
 use crate::trace::{Accusation, MemberState, ProbeOutcome};
 
 /// How long trouble is taken to have the same cause.

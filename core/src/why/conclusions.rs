@@ -9,10 +9,10 @@ use super::View;
 use super::evidence::{Entry, Evidence, Source, Undecryptable, view};
 use super::link::Outage;
 use super::observer::Observer;
+use crate::base::time::{Instant, duration_nanos};
 use crate::io::Outbox;
 use crate::node::Node;
 use crate::pool::{NodeId, Pool};
-use crate::time::{Instant, duration_nanos};
 
 /// The most entries in one frame, so that even a mass failure gives frames that are small against the ring.
 const ENTRIES_MAX: usize = 256;

@@ -5,7 +5,7 @@ use core::ops::Range;
 use super::View;
 use super::case::MEMORY;
 use super::evidence::{Entry, What};
-use crate::time::{Instant, SECOND};
+use crate::base::time::{Instant, SECOND};
 use crate::trace::{Accusation, ProbeOutcome};
 
 /// Trouble that is closer than this to a verdict belongs to it.

@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::View;
 use super::link::Link;
+use crate::base::time::{Instant, duration_nanos};
 use crate::io::{Outbox, Stored};
 use crate::node::Node;
 use crate::note::{Note, StreamPing};
 use crate::pool::{NodeId, Pool};
-use crate::time::{Instant, duration_nanos};
 use crate::trace::{Accusation, Cause, MemberState, MemberStatus, ProbeOutcome, Trace};
 
 /// Most members with evidence.

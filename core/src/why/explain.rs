@@ -10,10 +10,10 @@ use super::link::Outage;
 use super::observer::Observer;
 use super::writer::{Observation, Writer};
 use super::{Diagnosis, Explanation, Incident, Line, View};
-use crate::collections::Order as _;
+use crate::base::collections::Order as _;
+use crate::base::time::Instant;
 use crate::node::Node;
 use crate::pool::{NodeId, Pool};
-use crate::time::Instant;
 
 /// The most incidents that an explanation lists.
 const INCIDENTS_MAX: usize = 100;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::time::Instant;
 use crate::pool::NodeId;
-use crate::time::Instant;
 use crate::trace::ProbeOutcome;
 
 /// Most outages that are remembered.

@@ -27,7 +27,7 @@ pub use evidence::{Evidence, Source};
 pub(crate) use explain::NOT_AT_THAT_TIME;
 pub use writer::Observation;
 
-use crate::text::shown;
+use crate::base::text::shown;
 use crate::trace::{MemberState, MemberStatus};
 
 /// A node's view of a member.

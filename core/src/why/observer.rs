@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::View;
 use super::evidence::{Evidence, view};
+use crate::base::time::{Instant, duration_nanos};
 use crate::node::Node;
 use crate::pool::{NodeId, Pool};
-use crate::time::{Instant, duration_nanos};
 
 #[derive(Debug)]
 pub(super) struct Observer {

@@ -3,7 +3,7 @@
 //! Causes depend on the order and distance of observations, so they are weighed on a clock that never steps. The wall clock only
 //! labels them.
 
-use crate::time::Instant;
+use crate::base::time::Instant;
 
 /// A period in which the wall clock has not stepped.
 #[derive(Clone, Copy, Debug)]

@@ -6,9 +6,9 @@ use super::evidence::{Entry, Source, What};
 use super::link::Outage;
 use super::observer::Observer;
 use super::{View, phrase};
+use crate::base::time::{Instant, MILLISECOND, SECOND};
 use crate::note::StreamPing;
 use crate::pool::{NodeId, Pool};
-use crate::time::{Instant, MILLISECOND, SECOND};
 use crate::trace::{Cause, MemberState, ProbeOutcome};
 
 /// One piece of evidence.

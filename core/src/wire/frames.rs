@@ -9,8 +9,8 @@ use core::net::{IpAddr, SocketAddr};
 
 use smallvec::SmallVec;
 
+use crate::base::rng::Rng;
 use crate::msg::swim::MessageType;
-use crate::rng::Rng;
 use crate::stats::DropReason;
 use crate::wire::packet::PacketRules;
 use crate::wire::seal;

@@ -25,6 +25,8 @@ pub mod frames;
 pub mod lzw;
 pub mod msgpack;
 pub mod packet;
+#[allow(clippy::indexing_slicing, reason = "it reads nothing from the network")]
+pub(crate) mod sampler;
 pub mod seal;
 pub mod serf;
 pub(crate) mod standing;

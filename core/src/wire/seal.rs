@@ -13,9 +13,9 @@ use aes_gcm::{Aes128Gcm, Aes256Gcm, AesGcm, Nonce, Tag};
 use smallvec::SmallVec;
 use thiserror::Error;
 
+use crate::base::rng::Rng;
 pub use crate::config::room::sealing_bytes as overhead;
 use crate::keyring::{Key, Keyring};
-use crate::rng::Rng;
 
 /// Nonce length in bytes.
 pub const NONCE_BYTES: usize = 12;

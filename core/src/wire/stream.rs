@@ -9,9 +9,9 @@
 //!
 //! A plain message has no overall length: its end is found by walking over it, item by item, as bytes arrive.
 
+use crate::base::rng::Rng;
 use crate::config::LABEL_BYTES_MAX;
 use crate::msg::swim::MessageType;
-use crate::rng::Rng;
 use crate::stats::DropReason;
 use crate::wire::lzw::{Cache, Compressor, Decompressor};
 use crate::wire::msgpack::{DecodeError, DecodeErrorKind, Reader, Skipper};

@@ -3,9 +3,9 @@
 use core::net::SocketAddr;
 
 use super::env::{Env, MESSAGE_BYTES_MAX, TURN_BYTES};
+use crate::base::time::Instant;
 use crate::io::StreamId;
 use crate::stats::DropReason;
-use crate::time::Instant;
 use crate::wire::frames::{Frame, Framing, Grant, LONG, SHORT, cost};
 
 /// No sender needs more at a time than the message that it is completing, a turn, and the next message.

@@ -22,9 +22,9 @@ use bytes::Bytes;
 
 use super::env::{BUSY, Env, RECEIVER_ROOM, TICK, TURN_BYTES, note_given_up};
 use super::inflow::Inflow;
+use crate::base::time::Instant;
 use crate::io::{StreamAction, StreamId, StreamInput};
 use crate::note::Note;
-use crate::time::Instant;
 use crate::trace::MemberStatus;
 use crate::wire::frames::{LONG, SHORT, Welcome, cost};
 

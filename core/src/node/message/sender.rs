@@ -47,10 +47,10 @@ use bytes::Bytes;
 
 use super::env::{DATAGRAM_OVERHEAD, Env, TICK, note_given_up};
 use super::queue::{Item, Queue};
+use crate::base::time::Instant;
 use crate::command::JoinFailure;
 use crate::io::{StreamAction, StreamFailure, StreamId, StreamInput};
 use crate::note::Note;
-use crate::time::Instant;
 use connection::{Connection, Ending};
 use slots::{Pool, Slots, Ticket, reserve_interval};
 

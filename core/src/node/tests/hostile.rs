@@ -132,7 +132,7 @@ pub(super) fn compressed(message: &[u8]) -> Vec<u8> {
     let sealer = Sealer::new(&Keyring::default());
     let config = Options::lan().validate().expect("a preset");
     let rules = packet_rules(&config, &sealer);
-    packer.seal(&rules, false, &mut crate::rng::Rng::from_seed([1; 32])).to_vec()
+    packer.seal(&rules, false, &mut crate::base::rng::Rng::from_seed([1; 32])).to_vec()
 }
 
 #[test]

@@ -8,10 +8,10 @@ use serde_json::{Map, Value, json};
 
 use super::super::commands::Join;
 use super::super::*;
+use crate::base::ids::OpId;
 use crate::command::Command;
 use crate::config::Options;
 use crate::event::{EventMember, MemberEventKind};
-use crate::ids::OpId;
 use crate::io::Output;
 use crate::layer::Upcall;
 use crate::msg::serf::SerfMessageType;

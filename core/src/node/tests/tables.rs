@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use super::super::*;
+use crate::base::ids::OpId;
 use crate::command::{Command, Reply};
 use crate::config::{Options, USER_EVENT_BYTES_CEILING};
-use crate::ids::OpId;
 use crate::io::Output;
 use crate::queue::Take;
 use crate::serf::clock::{LTIME_LIMIT, LamportClock};

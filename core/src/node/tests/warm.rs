@@ -1,7 +1,7 @@
 //! Nodes that start in the middle of a cluster: what they do by the clock looks as if it had gone on for days.
 
 use super::*;
-use crate::math::push_pull_interval;
+use crate::base::math::push_pull_interval;
 
 const NODES: u8 = 200;
 

@@ -2,9 +2,9 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use super::*;
-use crate::ids::ProfileId;
+use crate::base::ids::ProfileId;
+use crate::base::time::SECOND;
 use crate::testing::serf_vectors;
-use crate::time::SECOND;
 use crate::trace::MemberStatus;
 
 const QUANTUM: Duration = Duration::from_secs(3);

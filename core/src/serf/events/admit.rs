@@ -1,6 +1,6 @@
 //! Decides which user events a member runs (`catch_up_events`). docs/agent/events.md has the rule's five sentences.
 
-use crate::time::{MILLISECOND, Moment};
+use crate::base::time::{MILLISECOND, Moment};
 
 /// For this long after its first merge, a process withholds the events that seem older than its start. Later it runs them, as Serf
 /// does: its clock may have stood still unnoticed, and the events that it has missed meanwhile would then seem that old too.
@@ -80,7 +80,7 @@ pub fn admit(member: &Membership, offer: Offer, now: Moment) -> Admission {
 mod tests {
     use super::Admission::{Refuse, Run, Skip, Withhold};
     use super::*;
-    use crate::time::{Instant, SECOND};
+    use crate::base::time::{Instant, SECOND};
 
     #[test]
     fn each_sentence_of_the_rule_decides_its_cases() {

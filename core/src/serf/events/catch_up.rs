@@ -21,6 +21,7 @@ use bytes::Bytes;
 
 use super::admit::{Admission, Membership, Offer, admit};
 use super::known::Known;
+use crate::base::time::{Instant, Moment};
 use crate::config::Config;
 use crate::event::UserEvent;
 use crate::layer::SwimCx;
@@ -31,7 +32,6 @@ use crate::serf::Serf;
 use crate::serf::outgoing::fits_packet;
 use crate::stats::{DropReason, bump};
 use crate::swim::Swim;
-use crate::time::{Instant, Moment};
 use crate::trace::EventPath;
 use crate::wire::serf::{decode_user_event, encode_user_event, user_event_len};
 

@@ -9,9 +9,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::collections::CollectTree as _;
+use crate::base::collections::CollectTree as _;
+use crate::base::time::{Moment, SECOND};
 use crate::pool::{NodeId, Pool};
-use crate::time::{Moment, SECOND};
 use crate::wire::serf::State;
 
 /// A member counts as recent for this long, in which push/pulls spread the history anyway.

@@ -14,16 +14,16 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::collections::CollectTree as _;
+use crate::base::collections::CollectTree as _;
+use crate::base::ids::QueryId;
+use crate::base::time::{Instant, Moment, SECOND};
+use crate::base::timers::{TimerKind, Timers};
 use crate::config::Config;
-use crate::ids::QueryId;
 use crate::layer::SwimCx;
 use crate::msg::serf::UserEventMessage;
 use crate::serf::Serf;
 use crate::stats::{DropReason, Stats};
 use crate::swim::Swim;
-use crate::time::{Instant, Moment, SECOND};
-use crate::timers::{TimerKind, Timers};
 use crate::wire::serf::{decode_user_event, encode_user_event};
 
 /// How long after its start a node holds events: longer than an application needs to ask for a join.

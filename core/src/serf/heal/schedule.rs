@@ -10,12 +10,12 @@
 //! - About 64 members also try a member within a second of its failure, which tells `why` how it fails.
 //! - A ping from a failed or reaped member starts an attempt at once.
 
+use crate::base::time::{duration_nanos, next_tick};
+use crate::base::timers::TimerKind;
 use crate::layer::SwimCx;
 use crate::pool::{NodeId, ring_position};
 use crate::serf::{Life, Serf};
 use crate::swim::Swim;
-use crate::time::{duration_nanos, next_tick};
-use crate::timers::TimerKind;
 
 const TICKS_PER_INTERVAL: u64 = 4;
 /// About so many members dial a member once as soon as it has failed. That gives `why` its evidence.

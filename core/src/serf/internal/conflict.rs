@@ -20,11 +20,13 @@ use core::net::SocketAddr;
 
 use bytes::Bytes;
 
+use crate::base::ids::QueryId;
+use crate::base::math::query_timeout;
+use crate::base::time::duration_nanos;
+use crate::base::timers::TimerKind;
 use crate::command::QueryParams;
 use crate::event::ShutDownReason;
-use crate::ids::QueryId;
 use crate::layer::{Action, Rival, SwimCx};
-use crate::math::query_timeout;
 use crate::msg::serf::{ConflictResponse, SerfMessageType};
 use crate::note::Note;
 use crate::pool::{NodeId, Profile, WireAddr};
@@ -32,8 +34,6 @@ use crate::serf::query::{Asked, Purpose, default_timeout, send_response};
 use crate::serf::{Life, Serf};
 use crate::stats::bump;
 use crate::swim::Swim;
-use crate::time::duration_nanos;
-use crate::timers::TimerKind;
 use crate::trace::Trace;
 use crate::wire::serf::{decode_conflict_response, encode_conflict_response};
 use crate::wire::tags;

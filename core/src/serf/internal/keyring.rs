@@ -5,8 +5,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::base::ids::{OpId, QueryId};
 use crate::command::Reply;
-use crate::ids::{OpId, QueryId};
 use crate::keyring::{KEYS_MAX, Key, Keyring};
 use crate::layer::{Action, SwimCx};
 use crate::msg::serf::KeyResponse;

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::base::ids::OpId;
 use crate::command::{KeyOp, KeyReport, OpError, QueryParams, Reply};
-use crate::ids::OpId;
 use crate::layer::{Action, SwimCx};
 use crate::msg::serf::{KeyResponse, SerfMessageType};
 use crate::serf::Serf;
@@ -182,7 +182,7 @@ fn read(payload: &[u8]) -> Result<KeyResponse<'_>, Box<str>> {
 
 /// The start of a text that is not too long for a report.
 fn clip(text: &str) -> &str {
-    crate::text::start(text, MESSAGE_BYTES_MAX)
+    crate::base::text::start(text, MESSAGE_BYTES_MAX)
 }
 
 /// Counts a key. Texts that are no keys, and keys beyond what a report holds, are dropped.

@@ -6,10 +6,12 @@ use bytes::Bytes;
 
 use super::relay::{addressee, reachable, relay};
 use super::{INTERNAL_PREFIX, MESSAGE_BYTES_MAX};
+use crate::base::ids::{OpId, QueryId};
+use crate::base::time::Instant;
+use crate::base::timers::TimerKind;
 use crate::command::{OpError, Reply};
 use crate::config::{Config, Mutant, NAME_BYTES_KEPT_MAX};
 use crate::event::QueryEvent;
-use crate::ids::{OpId, QueryId};
 use crate::layer::{Action, Send, SwimCx, UserSend};
 use crate::msg::serf::{
     Filter, QUERY_FLAG_ACK, QUERY_FLAG_NO_BROADCAST, QueryMessage, QueryResponse, RESPONSE_FLAG_ACK,
@@ -19,8 +21,6 @@ use crate::serf::Serf;
 use crate::stats::{DropReason, bump};
 use crate::swim::Swim;
 use crate::tags::Tags;
-use crate::time::Instant;
-use crate::timers::TimerKind;
 use crate::trace::{EventPath, QueueKind, Trace};
 use crate::wire::serf::{decode_filter, encode_query_response, query_response_len};
 use crate::wire::tags;

@@ -6,12 +6,14 @@ use bytes::Bytes;
 
 use super::answer::TAG_FILTERS_MAX;
 use super::{MESSAGE_BYTES_MAX, Queries};
+use crate::base::ids::{OpId, QueryId};
+use crate::base::math::query_timeout;
+use crate::base::time::{Instant, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::command::{OpError, QueryParams, QueryReport, Reply, TagFilter};
 use crate::config::{Config, Mutant, NAME_BYTES_KEPT_MAX, QUERY_SERF_PROTOCOL};
 use crate::event::Event;
-use crate::ids::{OpId, QueryId};
 use crate::layer::{Action, SwimCx};
-use crate::math::query_timeout;
 use crate::msg::serf::{Filter, QUERY_FLAG_ACK, QueryMessage, QueryResponse, RESPONSE_FLAG_ACK};
 use crate::note::Note;
 use crate::serf::filter::TagPattern;
@@ -19,8 +21,6 @@ use crate::serf::internal::KeyTask;
 use crate::serf::{Life, Serf};
 use crate::stats::{DropReason, bump};
 use crate::swim::Swim;
-use crate::time::{Instant, duration_nanos};
-use crate::timers::TimerKind;
 use crate::trace::{MemberStatus, QueueKind, Trace};
 use crate::wire::serf::{encode_filter, encode_query, query_len};
 

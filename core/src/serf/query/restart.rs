@@ -10,9 +10,9 @@
 //! These time limits do not apply to a query that was sent again after a cut, which can be many seconds old.
 
 use super::{INTERNAL_PREFIX, Queries};
+use crate::base::time::{Instant, duration_nanos};
 use crate::config::Config;
 use crate::msg::serf::{QUERY_FLAG_RESENT, QueryMessage};
-use crate::time::{Instant, duration_nanos};
 
 /// Gossip intervals after the start in which a node takes no query unless it has joined. A seed that joins nobody waits that long.
 const UNJOINED: u64 = 8;

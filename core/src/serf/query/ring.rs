@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use smallvec::SmallVec;
 
-use crate::ids::QueryId;
+use crate::base::ids::QueryId;
 
 /// Most different queries of one Lamport time that are kept. Honest members share a time only by chance.
 const SLOT_IDS_MAX: usize = 256;

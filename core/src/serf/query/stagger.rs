@@ -11,15 +11,15 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use super::answer::{Asked, OPEN_MAX};
-use crate::ids::QueryId;
+use crate::base::ids::QueryId;
+use crate::base::math::retransmit_limit;
+use crate::base::time::{Instant, MILLISECOND, duration_nanos};
+use crate::base::timers::TimerKind;
 use crate::layer::SwimCx;
-use crate::math::retransmit_limit;
 use crate::msg::serf::{Filter, QUERY_FLAG_ACK, QueryMessage};
 use crate::pool::ring_position;
 use crate::serf::Serf;
 use crate::swim::Swim;
-use crate::time::{Instant, MILLISECOND, duration_nanos};
-use crate::timers::TimerKind;
 use crate::wire::serf::{decode_filter, decode_query};
 
 /// The time that a requester gets for each reply.

@@ -7,25 +7,25 @@ use proptest::prelude::*;
 use super::answer::OPEN_MAX;
 use super::ask::OWN_MAX;
 use super::*;
+use crate::base::ids::OpId;
+use crate::base::math::query_timeout;
+use crate::base::rng::Rng;
+use crate::base::time::{Instant, MILLISECOND, SECOND};
+use crate::base::timers::{TimerKind, Timers};
 use crate::command::{KeyOp, OpError, QueryParams, Reply, TagFilter};
 use crate::config::{Config, Identity, Options};
 use crate::event::Event;
-use crate::ids::OpId;
 use crate::keyring::{Key, Keyring};
 use crate::layer::{Action, Rival, Send, SwimCx, UserSend};
-use crate::math::query_timeout;
 use crate::msg::serf::{
     QUERY_FLAG_ACK, QUERY_FLAG_NO_BROADCAST, QueryMessage, QueryResponse, RESPONSE_FLAG_ACK,
     RelayHeader, SerfMessageType,
 };
 use crate::pool::{Pool, Profile, Vsn, WireAddr};
-use crate::rng::Rng;
 use crate::serf::Serf;
 use crate::snapshot::Clocks;
 use crate::swim::{Swim, WarmView};
 use crate::testing::{like_serf, serf_vectors};
-use crate::time::{Instant, MILLISECOND, SECOND};
-use crate::timers::{TimerKind, Timers};
 use crate::trace::{MemberStatus, QueueKind};
 use crate::wire::serf::{
     decode_conflict_response, decode_query_response, encode_query_response, encode_relay,

@@ -1,6 +1,6 @@
 //! A random order of `0..len` that takes 32 bytes: place by place, it is computed from a key.
 
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 /// Rounds of the network. Four would do for large digits (Luby and Rackoff). With small ones, two places in a row lead to
 /// two members in a row about twice as often as by chance; every two further rounds make that surplus `side` times smaller.

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use super::permutation::Permutation;
+use crate::base::rng::Rng;
 use crate::pool::NodeId;
-use crate::rng::Rng;
 
 /// Members from which on an order is computed instead of written down: below, a list takes less than 16 KiB.
 const COMPUTED_MIN: usize = 4_096;

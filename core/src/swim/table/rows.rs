@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::{Member, Record};
-use crate::idmap::IdMap;
+use crate::base::idmap::IdMap;
 use crate::pool::{NodeId, ProfileId};
 use crate::trace::{MemberState, MemberStatus};
 

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::*;
+use crate::base::rng::Rng;
 use crate::pool::{Profile, WireAddr};
-use crate::rng::Rng;
 
 /// An id that no test member has.
 const NOBODY: NodeId = NodeId(u32::MAX);

@@ -145,7 +145,8 @@ fn a_ping_is_known_not_to_shrink() {
 
 #[test]
 fn the_output_equals_that_of_weezl_at_every_change_of_width_and_block() {
-    let (mut rng, mut compressor) = (crate::rng::Rng::from_seed([7; 32]), Compressor::default());
+    let (mut rng, mut compressor) =
+        (crate::base::rng::Rng::from_seed([7; 32]), Compressor::default());
     for alphabet in [1, 2, 20, 256] {
         let input: Vec<u8> = (0..200_000).map(|_| rng.index(alphabet).to_le_bytes()[0]).collect();
         let every = if alphabet == 256 { 1 } else { 97 };

@@ -3,10 +3,10 @@
 use smallvec::SmallVec;
 
 use super::{CRC_HEADER_BYTES, PART_LEN_BYTES, PARTS_MAX, PacketRules};
+use crate::base::rng::Rng;
 use crate::config::LABEL_BYTES_MAX;
 use crate::config::room::{COMPOUND_HEADER_BYTES, LABEL_HEADER_BYTES};
 use crate::msg::swim::MessageType;
-use crate::rng::Rng;
 use crate::wire::lzw::{Cache, Compressor, may_fit};
 use crate::wire::seal::{NONCE_BYTES, sealed_len};
 use crate::wire::swim::encode_compress_head;

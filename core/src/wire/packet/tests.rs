@@ -1,6 +1,6 @@
 use super::*;
+use crate::base::rng::Rng;
 use crate::keyring::{Key, Keyring};
-use crate::rng::Rng;
 use crate::wire::lzw::Compressor;
 use crate::wire::stream::encode_stream_cached;
 use crate::wire::swim::encode_compress_head;

@@ -12,9 +12,8 @@ const ENGINE: &str = "clock,digest,fact,net,observer,totals,world check results 
 const ORDERS: [(&str, &str); 6] = [
     (
         "uwasa_core",
-        "time,timers,rng,math,ids,idmap,config,keyring,tags,text,command,event,trace,stats,coordinate,\
-         duration,snapshot,retry,collections,paged \
-         msg wire sampler note pool queue layer swim serf io node why recording sweeps internal",
+        "base config,keyring,tags,command,event,trace,stats,coordinate,snapshot,retry \
+         msg wire note pool queue layer swim serf io node why recording sweeps internal",
     ),
     (
         "uwasa_consul_core",

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use crate::base::time::Instant;
 use crate::command::JoinFailure;
 use crate::io::{StreamId, StreamInput};
 use crate::msg::swim::MessageType;
 use crate::node::message::env::{BUSY, Env};
 use crate::node::message::outflow::Outflow;
 use crate::node::message::queue::Queue;
-use crate::time::Instant;
 use crate::wire::frames::Welcome;
 use crate::wire::stream::{StreamMessage, StreamReader, UNREADABLE};
 use crate::wire::swim::{decode_ack, decode_error_reply};

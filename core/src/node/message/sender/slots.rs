@@ -17,9 +17,9 @@ use std::sync::Arc;
 
 use super::connection::Connection;
 pub(super) use super::connection::Pool;
+use crate::base::time::Instant;
 use crate::io::{StreamAction, StreamId};
 use crate::node::message::env::{Env, TICK};
-use crate::time::Instant;
 
 /// The slots of each [`Pool`].
 const SLOTS: [usize; 2] = [192, 64];

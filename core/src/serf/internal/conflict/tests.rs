@@ -1,5 +1,5 @@
 use super::*;
-use crate::ids::Vsn;
+use crate::base::ids::Vsn;
 
 fn own() -> Profile {
     let addr = WireAddr::from_wire(&[10, 0, 0, 1]).expect("4 bytes");

@@ -2,7 +2,7 @@
 
 use core::hash::{BuildHasher, Hasher};
 
-use crate::ids::NodeId;
+use crate::base::ids::NodeId;
 
 /// A hash map keyed by member id.
 pub(crate) type IdMap<V> = hashbrown::HashMap<NodeId, V, IdHashing>;

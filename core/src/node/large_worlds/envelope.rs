@@ -4,8 +4,8 @@
 //! u8 length of the key; 0: not encrypted | key | nonce, if there is a key
 //! ```
 
-use super::Node;
 use crate::keyring::{Key, Keyring};
+use crate::node::Node;
 use crate::wire::packet::PacketRules;
 use crate::wire::seal::{NONCE_BYTES, Sealer};
 

@@ -1,6 +1,6 @@
 //! The protocol's formulas. Integers where possible; logarithms come from a software library, so every machine agrees.
 
-use crate::time::MILLISECOND;
+use crate::base::time::MILLISECOND;
 
 /// How often one broadcast is sent before it is finished: `mult * ceil(log10(n + 1))`.
 ///

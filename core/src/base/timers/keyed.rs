@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::TimerKind;
 use super::suspicions::{Due, Suspicions};
-use crate::time::Instant;
+use crate::base::time::Instant;
 
 type Timer = (Instant, TimerKind);
 

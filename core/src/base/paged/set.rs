@@ -1,7 +1,7 @@
 //! An ordered set of member ids, at a bit for each.
 
 use super::{Group, node_ids};
-use crate::ids::NodeId;
+use crate::base::ids::NodeId;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct IdSet {
@@ -60,7 +60,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::rng::Rng;
+    use crate::base::rng::Rng;
 
     #[test]
     fn it_equals_a_tree() {

@@ -10,7 +10,7 @@ use core::marker::PhantomData;
 
 pub(crate) use self::group::Group;
 pub(crate) use self::set::IdSet;
-use crate::ids::NodeId;
+use crate::base::ids::NodeId;
 
 /// A page grows by at least about so many bytes: smaller steps spend their time in the allocator.
 const GROWTH_BYTES: usize = 128;
@@ -235,7 +235,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::rng::Rng;
+    use crate::base::rng::Rng;
 
     #[test]
     fn it_equals_a_tree() {

@@ -15,10 +15,10 @@
 //! an agent that its handler has restarted would run the event again.
 
 use super::{Node, Turn};
+use crate::base::math::retransmit_limit;
+use crate::base::time::duration_nanos;
 use crate::config::Config;
-use crate::math::retransmit_limit;
 use crate::serf::outgoing::{KINDS, Outgoing};
-use crate::time::duration_nanos;
 use crate::trace::QueueKind;
 
 /// At most this fraction of the transmit limit is late.

@@ -5,8 +5,8 @@ mod suspicions;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::{NodeId, OpId, QueryId, StreamId};
-use crate::time::{Instant, next_tick};
+use crate::base::ids::{NodeId, OpId, QueryId, StreamId};
+use crate::base::time::{Instant, next_tick};
 
 /// Which timer asks for the next wake-up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]

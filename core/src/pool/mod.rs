@@ -12,9 +12,9 @@ use hashbrown::HashTable;
 use serde::{Deserialize, Serialize};
 
 use self::ends::Ends;
-pub use crate::ids::{NodeId, ProfileId, Vsn, WireAddr};
+pub use crate::base::ids::{NodeId, ProfileId, Vsn, WireAddr};
+use crate::base::paged::PagedMap;
 use crate::msg::swim::{Alive, PushPullNode};
-use crate::paged::PagedMap;
 use crate::wire::msgpack::{Dialect, Writer};
 use crate::wire::swim::{NodeTemplate, encode_alive_head, encode_alive_tail, encode_node_template};
 

@@ -7,11 +7,11 @@
 //! The receiver makes an ordinary push/pull message of the rows that matter to it, and merges that.
 
 use super::envelope::Envelope;
-use super::{Node, Turn, packet_rules};
+use crate::base::rng::Rng;
 use crate::io::{Scratch, StreamId};
 use crate::msg::swim::PushPullHeader;
+use crate::node::{Node, Turn, packet_rules};
 use crate::pool::Pool;
-use crate::rng::Rng;
 use crate::stats::bump_by;
 use crate::swim::Baseline;
 use crate::wire::packet::ABRIDGED;
@@ -24,7 +24,7 @@ fn count(len: usize) -> u32 {
 }
 
 /// What a node takes in place of an abridged state.
-pub(super) enum Expanded {
+pub(in crate::node) enum Expanded {
     Message(StreamMessage),
     /// The message as its sender would have wrapped it, since the node may refuse the label or the key.
     Wire(Vec<u8>),
@@ -32,7 +32,7 @@ pub(super) enum Expanded {
 
 impl Node {
     /// Sends the own state: in a simulation abridged, unless the sample or a host needs its wire bytes.
-    pub(super) fn send_state(
+    pub(in crate::node) fn send_state(
         &mut self,
         id: StreamId,
         initiator: bool,
@@ -101,7 +101,7 @@ impl Node {
     }
 
     /// Reads an abridged state; `None` if `bytes` are none. `is_request`: the peer has opened the stream.
-    pub(super) fn read_abridged(
+    pub(in crate::node) fn read_abridged(
         &self,
         bytes: &[u8],
         is_request: bool,

@@ -11,12 +11,12 @@ use core::net::SocketAddr;
 use smallvec::SmallVec;
 
 use super::envelope::Envelope;
-use super::fill::{encode_fact, write_facts};
-use super::{Node, Turn, packet_rules};
 use crate::config::Config;
 use crate::io::Scratch;
 use crate::layer::Name;
 use crate::msg::swim::Alive;
+use crate::node::fill_packet::{encode_fact, write_facts};
+use crate::node::{Node, Turn, packet_rules};
 use crate::pool::{NodeId, Pool, ProfileId};
 use crate::stats::{bump, bump_by};
 use crate::swim::{PackedFact, RECORD_BYTES};
@@ -71,7 +71,7 @@ impl<'a> Abridged<'a> {
 
 impl Node {
     /// Sends the packer's messages and the held facts: abridged, unless the sample or a host needs their wire bytes.
-    pub(super) fn send_sampled(&mut self, to: SocketAddr, crc: bool, turn: &mut Turn<'_>) {
+    pub(in crate::node) fn send_sampled(&mut self, to: SocketAddr, crc: bool, turn: &mut Turn<'_>) {
         let Scratch { packer, held, sampler: Some(sampler), .. } = &mut *turn.scratch else {
             return;
         };
@@ -122,7 +122,7 @@ impl Node {
         bump_by(&mut self.stats.datagram_bytes_out, wire);
     }
 
-    pub(super) fn on_abridged(
+    pub(in crate::node) fn on_abridged(
         &mut self,
         from: SocketAddr,
         datagram: &Abridged<'_>,

@@ -7,12 +7,12 @@ use core::time::Duration;
 
 use super::sessions::Role;
 use super::{Node, Turn};
+use crate::base::time::Instant;
 use crate::command::OpError;
 use crate::io::{Cx, OpId};
 use crate::msg::swim::Ping;
 use crate::note::Note;
 use crate::pool::{NodeId, Pool, Vsn, WireAddr};
-use crate::time::Instant;
 use crate::wire::standing::{self, Standing};
 
 /// The least time to connect to an absent member. It is below the 1 s after which a SYN is sent again.

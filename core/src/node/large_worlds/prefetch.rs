@@ -2,7 +2,7 @@
 
 use core::ops::Range;
 
-use super::Node;
+use crate::node::Node;
 use crate::pool::Pool;
 
 /// The addresses of a value.

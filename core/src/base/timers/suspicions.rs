@@ -1,8 +1,8 @@
 //! The timers of suspicions. In a partition there are two for each member of the other side, and most are cancelled long before
 //! they are due. So only the next ones are kept in order at all times; changes to the others are appended to a log.
 
-use crate::ids::NodeId;
-use crate::time::Instant;
+use crate::base::ids::NodeId;
+use crate::base::time::Instant;
 
 /// The fewest timers that become near at once, and the shortest log that is applied for its length.
 const BATCH_MIN: usize = 32;
@@ -113,7 +113,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::rng::Rng;
+    use crate::base::rng::Rng;
 
     #[test]
     fn it_equals_a_tree_while_it_grows_and_drains() {

@@ -73,7 +73,7 @@ impl<I: Iterator> CollectTree for I {}
 #[cfg(test)]
 mod tests {
     use super::Order as _;
-    use crate::rng::Rng;
+    use crate::base::rng::Rng;
 
     #[test]
     fn the_order_is_that_of_a_stable_sort() {

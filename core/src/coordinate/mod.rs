@@ -16,7 +16,7 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 /// Dimensions of the Euclidean part of a coordinate.
 pub const DIMENSIONS: usize = 8;

@@ -16,7 +16,7 @@ use smallvec::SmallVec;
 use self::buckets::Class;
 pub(crate) use self::shares::Shares;
 use self::store::{Entry, Store};
-use crate::paged::{Group, PagedMap};
+use crate::base::paged::{Group, PagedMap};
 use crate::pool::NodeId;
 
 /// Finds a broadcast. It leaves out the number of transmissions, which changes far more often than it is needed.
