@@ -67,12 +67,12 @@ fn a_cut_wan_is_a_cause_of_blocked_server_ports() {
 }
 
 #[test]
-fn checks_of_a_service_that_the_catalog_has_lost_are_refused_until_the_full_sync() {
+fn a_service_that_the_catalog_has_lost_returns_with_its_check_and_leaves_no_finding() {
     let keys = "servers = 1\nduration = '100s'\nservice = [{ name = 'api', on = 'host1', check = { interval = '1s' } }]
         fault = [{ at = '7s', drift_catalog = 'api' }, { at = '8s', for = '2s', fail_service = 'api' }]
         work = [{ at = '40s', doctor = 'host1' }, { at = '98s', doctor = 'host1' }]";
     assert_eq!(
         answers(keys),
-        ["at 40s, found sync_refused (host1).", "at 98s, found nothing wrong."]
+        ["at 40s, found nothing wrong.", "at 98s, found nothing wrong."]
     );
 }
