@@ -69,7 +69,7 @@ fn print(file: &Path, summary: &Summary, console: &mut Console) {
         console.line(row("only listed", ONLY_LISTED));
     }
     if summary.gaps > 0 {
-        let gaps = counted(summary.gaps as usize, "gap");
+        let gaps = counted(summary.gaps, "gap");
         console.line(row("missing", &format!("{gaps} of lost or damaged frames")));
     }
     if summary.is_truncated {
