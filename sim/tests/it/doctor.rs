@@ -71,8 +71,5 @@ fn a_service_that_the_catalog_has_lost_returns_with_its_check_and_leaves_no_find
     let keys = "servers = 1\nduration = '100s'\nservice = [{ name = 'api', on = 'host1', check = { interval = '1s' } }]
         fault = [{ at = '7s', drift_catalog = 'api' }, { at = '8s', for = '2s', fail_service = 'api' }]
         work = [{ at = '40s', doctor = 'host1' }, { at = '98s', doctor = 'host1' }]";
-    assert_eq!(
-        answers(keys),
-        ["at 40s, found nothing wrong.", "at 98s, found nothing wrong."]
-    );
+    assert_eq!(answers(keys), ["at 40s, found nothing wrong.", "at 98s, found nothing wrong."]);
 }
