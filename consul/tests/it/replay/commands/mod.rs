@@ -16,7 +16,12 @@ use crate::support::agent::program;
 use scene::Scene;
 
 /// Steps whose output differs from the recording, and why.
-const DIFFERENT: [(&str, &str, &str); 4] = [
+const DIFFERENT: [(&str, &str, &str); 5] = [
+    (
+        "snapshot",
+        "snapshot inspect one.snap",
+        "the version 2 keeps Consul's servers from restoring the backup",
+    ),
     ("kv", "kv put -base64 app/d ***", "the original says that it worked, and exits with 0"),
     ("kv", "kv get -recurse app/", "the original wrote an empty value in the step above"),
     ("snapshot", "snapshot save /nonexistent/x", "the file that is written aside has another name"),
