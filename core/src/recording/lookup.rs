@@ -8,8 +8,7 @@ use crate::why::{Account, Dated, Explanation, NOT_AT_THAT_TIME};
 
 const UNREADABLE: &str =
     "The flight recording cannot be read now, so incidents before the agent's start are missing.";
-const FROM_MEMORY: &str =
-    "The flight recording lacks evidence, so this answer comes from the agent's memory.";
+const FROM_MEMORY: &str = "The flight recording lacks evidence, so this answer comes from the agent's memory. Give a time for an incident before the agent's start.";
 const INCOMPLETE: &str =
     "The agent could not write all of its flight recording, so incidents may be missing.";
 
@@ -35,13 +34,22 @@ impl Lookup {
         let mut account = recording.conclude(Account::of_member(&self.name)).ok()?;
         account.add(self.present, true)?;
         let clock = |at: Instant| show(account.wall(at));
-        Some(Recorded(account.explain(&self.name, self.at, &clock)))
+        let is_before_start = self.at.is_some_and(|at| at < account.wall_of_restart());
+        Some(Recorded {
+            explanation: account.explain(&self.name, self.at, &clock),
+            is_before_start,
+        })
     }
 }
 
-/// What a recording says about a member, if it knows the name.
+/// What a recording says about a member.
 #[derive(Debug)]
-pub struct Recorded(Option<Explanation>);
+pub struct Recorded {
+    /// `None` if it does not know the name.
+    explanation: Option<Explanation>,
+    /// The question is about a time that the agent's memory does not cover.
+    is_before_start: bool,
+}
 
 /// Chooses between the explanation from the agent's memory and that from its recording, which reaches further back. `is_complete`:
 /// no write of this process was lost.
@@ -55,16 +63,17 @@ pub fn answer(
         explanation.notes.push(note.to_owned());
         explanation
     };
-    let recorded = match recorded {
-        None => return remembered.map(|it| noted(it, UNREADABLE)),
-        Some(Recorded(None)) => return remembered,
-        Some(Recorded(Some(recorded))) => recorded,
+    let Some(Recorded { explanation, is_before_start }) = recorded else {
+        return remembered.map(|it| noted(it, UNREADABLE));
     };
+    let Some(recorded) = explanation else { return remembered };
     let has_incident = |it: &Explanation| {
         !it.incidents.is_empty() && !it.notes.iter().any(|note| note == NOT_AT_THAT_TIME)
     };
-    Some(match remembered.filter(has_incident) {
-        Some(remembered) if !is_complete || !has_incident(&recorded) => {
+    // Only the recording can tell that the agent has refuted the leave of its previous process, and no accusation.
+    let is_own = recorded.subject == recorded.observer;
+    Some(match remembered.filter(|it| has_incident(it) && !(is_own && is_complete)) {
+        Some(remembered) if !is_complete && !is_before_start || !has_incident(&recorded) => {
             noted(remembered, FROM_MEMORY)
         }
         _ if is_complete => recorded,

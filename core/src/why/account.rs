@@ -1,7 +1,8 @@
 //! The evidence of a flight recording, put together from its conclusions. It needs no node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
+use super::case::MEMORY;
 use super::conclusions::{Conclusions, Dated};
 use super::episode::WallTime;
 use super::evidence::{Entry, Evidence, What};
@@ -10,6 +11,7 @@ use super::timeline::Timeline;
 use super::{Explanation, Observation, View};
 use crate::base::time::Instant;
 use crate::pool::{NodeId, Pool};
+use crate::trace::Accusation;
 
 /// All that a recorded agent has observed, across its restarts. The ids and the clock are the account's own, because a node
 /// reuses the ids of reaped members, and each process starts its clock at zero.
@@ -73,6 +75,11 @@ impl Account {
         self.observer.now
     }
 
+    /// The Unix time in nanoseconds at which the latest process has started.
+    pub(crate) fn wall_of_restart(&self) -> u64 {
+        self.wall(self.timeline.run_start)
+    }
+
     /// The Unix time in nanoseconds that the agent's wall clock showed at a time of this account.
     #[must_use]
     pub fn wall(&self, at: Instant) -> u64 {
@@ -102,6 +109,11 @@ impl Account {
     /// Adds the next frame of format 3. Returns `None` if it does not name its observer.
     pub(crate) fn add(&mut self, frame: Dated, is_roster: bool) -> Option<()> {
         let Dated { run, origin_unix_nanos, conclusions: mut frame } = frame;
+        let observer = frame.members.iter().find(|it| it.id == frame.observer)?;
+        if self.start.is_some() && *observer.name != *self.name(self.observer.id) {
+            // A cloned disk brings the observations of another host.
+            *self = self.subject.map_or_else(Self::of_all, |it| Self::of_member(self.name(it)));
+        }
         if self.timeline.advance(run, origin_unix_nanos, self.end()) {
             self.restart();
         }
@@ -183,7 +195,10 @@ impl Account {
             if let What::Timer { deadline, .. } = &mut entry.what {
                 *deadline = timeline.place(*deadline);
             }
-            evidence.push(id, entry);
+            if !evidence.members.get(&id).is_some_and(|earlier| refutes_own_leave(&entry, earlier))
+            {
+                evidence.push(id, entry);
+            }
         }
         Some(())
     }
@@ -198,6 +213,9 @@ impl Account {
                 observer.set(*id, observer.member(*id).0, view);
             }
         }
+        // The new process may never learn of a member that the previous one saw alive, as after a power cut.
+        let others = observer.members.iter_mut().filter(|(id, _)| **id != observer.id);
+        others.for_each(|(_, (_, view))| *view = View::Unknown);
         if let Some(outage) = self.evidence.link.outages.back_mut() {
             outage.until = outage.until.min(at);
         }
@@ -218,4 +236,15 @@ impl Account {
             }
         }
     }
+}
+
+/// Whether a process only tells the cluster that it is back after its predecessor's graceful leave. Nobody has accused it then.
+fn refutes_own_leave(entry: &Entry, earlier: &VecDeque<Entry>) -> bool {
+    if !matches!(entry.what, What::Refuted { accusation: Accusation::Dead, .. }) {
+        return false;
+    }
+    let mut older = earlier.iter().rev();
+    let restart = older.find(|it| it.what == What::Restarted);
+    restart.is_some_and(|it| entry.at <= it.at.plus_nanos(MEMORY))
+        && older.next().is_some_and(|it| matches!(it.view, View::Leaving | View::Left))
 }

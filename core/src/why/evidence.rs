@@ -249,7 +249,12 @@ impl Evidence {
         newcomers: &BTreeSet<NodeId>,
     ) -> Option<(NodeId, What)> {
         Some(match *trace {
-            Trace::Edge { cause: Cause::Reap, .. } => return None,
+            // A failed member keeps its status. For a pruned one, this edge ends the incident.
+            Trace::Edge { subject, cause: Cause::Reap, .. }
+                if view(node, subject) != View::Unknown =>
+            {
+                return None;
+            }
             Trace::Edge { subject, from: None, .. }
                 if newcomers.contains(&subject)
                     || !self.is_unbounded && !self.members.contains_key(&subject) =>

@@ -117,6 +117,10 @@ impl Evidence {
             cause: finding.cause,
             summary: if episodes.is_empty() && !is_own && !evidence.is_empty() {
                 finding.cause.summary_of_trouble(own_name, name)
+            } else if episodes.is_empty() && finding.cause == Diagnosis::ObserverPaused {
+                format!(
+                    "{own_name} knows of no suspicion against itself. It has handled its timers late."
+                )
             } else {
                 finding.cause.summary(own_name, name)
             },

@@ -147,11 +147,13 @@ impl Explanation {
     }
 
     fn incidents_text(&self) -> String {
+        let times = self.incidents.iter().flat_map(|it| it.until.iter().chain([&it.time]));
+        let width = times.map(String::len).max().unwrap_or(0);
         let row = |it: &Incident| {
             let (time, until) =
                 (shown(&it.time, ""), shown(it.until.as_deref().unwrap_or("now"), ""));
-            let (verdict, cause, width) = (it.verdict.as_str(), it.cause.as_str(), time.len());
-            format!("  {time} to {until:width$}  {verdict:7}  {cause}\n")
+            let (verdict, cause) = (it.verdict.as_str(), it.cause.as_str());
+            format!("  {time:>width$} to {until:width$}  {verdict:7}  {cause}\n")
         };
         if self.incidents.is_empty() {
             return String::new();

@@ -109,6 +109,7 @@ impl Writer<'_> {
             What::Edge { cause: Cause::SuspicionTimer, .. } => {
                 format!("declares {name} dead: its suspicion expired")
             }
+            What::Edge { cause: Cause::Reap, .. } => format!("forgets {name}"),
             What::Edge { to, incarnation, cause } => {
                 let accuser = if let Cause::Gossip { from } = cause { named(from) } else { None };
                 let accuser = accuser.filter(|_| to != Some(MemberState::Left));

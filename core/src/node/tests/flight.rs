@@ -296,3 +296,75 @@ fn a_member_that_was_never_suspected_gets_no_cause() {
     assert!(why.incidents.is_empty() && !why.evidence.is_empty(), "{why:?}");
     assert_eq!((why.cause, &*why.summary), (Diagnosis::None, "n0 has not suspected it."));
 }
+
+/// Starts a new process of node 0, which continues the recording.
+fn restart(wire: &mut Wire) {
+    wire.file();
+    wire.start(0, 2);
+    wire.record(RecorderOptions::default().bytes, ORIGIN + HOUR);
+}
+
+#[test]
+fn a_member_that_the_new_process_has_never_met_is_not_alive() {
+    let mut wire = six();
+    (1..6).for_each(|node| wire.crash(node));
+    restart(&mut wire);
+    let recorded = account(&wire.file()).expect("a recording");
+    assert_eq!(
+        recorded.explain("n5", None, &|_| String::new()).expect("known").view,
+        View::Unknown
+    );
+}
+
+#[test]
+fn the_incident_of_a_pruned_member_does_not_last_until_the_question() {
+    let mut wire = six();
+    wire.crash(5);
+    wire.run(seconds(15));
+    wire.command(0, Command::ForceLeave { name: "n5".into(), prune: true });
+    let pruned = ORIGIN + wire.now.as_nanos();
+    wire.run(seconds(600));
+    let why = wire.why("n5", None);
+    let until: u64 = why.incidents[0].until.as_ref().expect("an end").parse().expect("a number");
+    assert!(why.incidents.len() == 1 && until < pruned + 90 * SECOND, "{why:?}");
+}
+
+#[test]
+fn a_graceful_restart_is_no_accusation_of_the_agent() {
+    let mut wire = six();
+    wire.command(0, Command::Leave);
+    wire.run(seconds(10));
+    restart(&mut wire);
+    wire.join(0, &[1]);
+    wire.run(seconds(10));
+    let why = wire.why("n0", None);
+    assert!(why.incidents.is_empty() && why.cause == Diagnosis::None, "{why:?}");
+}
+
+#[test]
+fn a_lost_write_does_not_replace_an_incident_before_the_start_with_a_remembered_one() {
+    let mut wire = six();
+    let first = ORIGIN + wire.now.as_nanos();
+    wire.crash(5);
+    wire.run(seconds(15));
+    wire.start(5, 2);
+    wire.join(5, &[0]);
+    wire.run(seconds(5));
+    restart(&mut wire);
+    wire.join(0, &[1]);
+    wire.run(seconds(5));
+    let file = wire.file();
+    wire.incident(5);
+    assert!(began_after(&wire.why_with(&file, false, "n5", Some(first + 10 * SECOND)), first));
+}
+
+#[test]
+fn a_cloned_recording_brings_no_incident_of_another_host() {
+    let mut wire = six();
+    wire.incident(5);
+    wire.file();
+    wire.nodes.swap(0, 1);
+    wire.record(RecorderOptions::default().bytes, ORIGIN + HOUR);
+    let why = wire.why("n5", None);
+    assert!(why.observer == "n1" && why.incidents.is_empty(), "{why:?}");
+}

@@ -106,11 +106,12 @@ impl FlightSettings {
                 return Err(FlightError::Foreign(path.clone()));
             }
             // A file without any frame must not take the place of an earlier recording.
-            let is_blank = content.len() <= *bytes
-                && matches!(
-                    Recording::read(&content),
-                    Err(RecordingError::Header | RecordingError::Blank)
-                );
+            let is_blank = match Recording::read(&content) {
+                Err(RecordingError::Blank) => content.len() <= *bytes,
+                // Behind a damaged header there may be a week of incidents.
+                Err(RecordingError::Header) => content.len() <= TORN_HEADER_BYTES_MAX,
+                _ => false,
+            };
             drop(file);
             let cleared = if is_blank { std::fs::remove_file(path) } else { set_aside(path) };
             cleared.map_err(failed)?;
@@ -127,6 +128,9 @@ impl FlightSettings {
         Ok(file)
     }
 }
+
+/// A crash during the first write leaves no longer file.
+const TORN_HEADER_BYTES_MAX: usize = 512;
 
 /// Reads a file from its start, and at most one byte more than a ring of `bytes` has.
 pub(super) fn read(mut file: &File, bytes: usize) -> io::Result<Vec<u8>> {
