@@ -10,7 +10,7 @@ use crate::sources::read;
 const FIRST_COMMAND: &str = "uwasa-commit uwasa-core uwasa-platform uwasa-consul-types uwasa-sim-base uwasa-sim-canvas uwasa-sim-commands \
     uwasa-sim-engine uwasa-sim-library uwasa-sim-report uwasa-sim-scenario uwasa-sim-search uwasa-sim-summary \
     ab_glyph aes-gcm base64 bytes chrono clap crc32fast ctrlc encoding_rs flate2 foldhash hashbrown indicatif ipnet libm lz4_flex plotters \
-    plotters-backend png prefetch-index rand_chacha rayon regex rmp rmp-serde rmpv rustix serde serde_json sha2 signal-hook similar \
+    plotters-backend png prefetch-index rand_chacha rayon regex rmp rmp-serde rmpv rustix serde serde_json signal-hook similar \
     smallvec strsim sysinfo terminal_size thiserror toml toml_parser weezl winapi-util xxhash-rust";
 
 #[test]
