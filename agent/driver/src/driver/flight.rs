@@ -192,3 +192,32 @@ impl Disk {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_header_sets_the_default_recording_aside_and_does_not_delete_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, damaged) = (folder.path().join("flight"), vec![0xff; 4096]);
+        std::fs::write(&path, &damaged).unwrap();
+        FlightSettings::own(path, 0).unwrap().open("").unwrap();
+        assert!(std::fs::read(folder.path().join("flight.previous")).unwrap() == damaged);
+    }
+
+    #[test]
+    fn a_hanging_disk_blocks_no_caller_and_queues_a_bounded_number_of_writes() {
+        let folder = tempfile::tempdir().unwrap();
+        let settings = FlightSettings::own(folder.path().join("flight"), 0).unwrap();
+        let flight = Flight::new(settings.open("").unwrap());
+        // The worker holds the disk for as long as its system call does not return.
+        let disk = locked(&flight.queue).idle.take();
+        let accepted = (0..1000).filter(|_| flight.send(Job::Write(Vec::new()), JOBS_MAX));
+        assert_eq!(accepted.count(), JOBS_MAX);
+
+        locked(&flight.queue).idle = disk;
+        drain(&flight.queue);
+        assert!(locked(&flight.queue).jobs.is_empty());
+    }
+}

@@ -84,3 +84,36 @@ fn a_recording_of_an_earlier_format_is_set_aside_and_stays() {
         assert_eq!(recorded_cause(&path, "a"), Diagnosis::None);
     }
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_disk_that_refuses_writes_costs_only_the_recording_and_only_while_it_refuses() {
+    use rustix::process::{Pid, Resource, getrlimit, prlimit};
+
+    let world = World::new(Wire::Plain);
+    let path = world.path("a.flight");
+    let agent = world.agent(Ours, "a").with(format!("-flight-recorder={}", path.display())).start();
+    let limit_files_to = |bytes: Option<u64>| {
+        let mut limit = getrlimit(Resource::Fsize);
+        limit.current = bytes.or(limit.current);
+        let pid = Pid::from_raw(agent.process.pid().as_raw());
+        prlimit(pid, Resource::Fsize, limit).expect("a limit on our own child");
+    };
+    let fail = |name: &str| {
+        let mut other = world.agent(Ours, name).joining(&agent).start();
+        agent.sees(name, "alive");
+        other.halt();
+        agent.sees(name, "failed");
+        serde_json::from_str::<Explanation>(&agent.does(&["why", "-format=json", name]))
+            .expect("JSON")
+    };
+    limit_files_to(Some(0));
+    let unwritten = fail("b");
+    assert!(unwritten.incidents.len() == 1 && !unwritten.notes.is_empty(), "{unwritten:?}");
+    agent.process.wait_for_stdout("The flight recorder cannot write");
+
+    limit_files_to(None);
+    let written = fail("c");
+    agent.process.wait_for_stdout(&format!("The flight recorder writes {} again", path.display()));
+    assert_eq!(recorded_cause(&path, "c"), written.cause);
+}

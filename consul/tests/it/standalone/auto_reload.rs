@@ -116,3 +116,14 @@ fn a_lost_configuration_file_does_not_take_the_certificate_away() {
     wait_for_log(&agent, "cert_file has changed, but takes effect only after `consul");
     assert!(answers(&agent, agent.dir.path(), false));
 }
+
+#[test]
+fn a_failed_reload_says_that_it_still_read_the_authority_from_its_old_path() {
+    let mut agent = by_https(&Authority::new("ours"), &json!({"auto_reload_config": true}));
+    let moved = agent.dir.path().join("moved.pem");
+    fs::rename(agent.dir.path().join("ca.pem"), &moved).unwrap();
+    agent.config["ca_file"] = json!(moved);
+    agent.save();
+    wait_for_log(&agent, "nothing was reloaded");
+    wait_for_log(&agent, "ca_file has changed, but takes effect only after `consul");
+}
