@@ -38,6 +38,16 @@ pub(crate) fn budget() -> usize {
     descriptors() / 4 * 3
 }
 
+/// When a listener last refused a connection because all of its connections were busy.
+static LAST_REFUSAL: Mutex<Option<Instant>> = Mutex::new(None);
+/// For this long `consul doctor` reports such a refusal.
+const REFUSAL_MEMORY: Duration = Duration::from_secs(20);
+
+pub(crate) fn has_refused_lately() -> bool {
+    let last = *LAST_REFUSAL.lock().unwrap_or_else(PoisonError::into_inner);
+    last.is_some_and(|at| at.elapsed() < REFUSAL_MEMORY)
+}
+
 /// How long a peer may be silent before it counts as idle.
 const GRACE: Duration = Duration::from_secs(1);
 
@@ -256,7 +266,10 @@ impl Limits {
         if open.by_client.get(&ip).is_some_and(|all| all.len() >= self.per_client) {
             table.evict(Some(listener), Some(ip), now).ok_or(Full::Client(self.per_client))?;
         } else if open.all >= self.all {
-            table.evict(Some(listener), None, now).ok_or(Full::All(self.all))?;
+            if table.evict(Some(listener), None, now).is_none() {
+                *LAST_REFUSAL.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
+                return Err(Full::All(self.all));
+            }
         } else if table.listeners.iter().map(|open| open.all).sum::<usize>() >= self.pool.size {
             // Never a refusal: busy HTTP clients must not keep servers apart.
             table.evict(None, None, now);

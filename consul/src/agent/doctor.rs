@@ -11,7 +11,7 @@ use uwasa_agent::agent::QueryRecord;
 use uwasa_agent::event::AgentEvent;
 use uwasa_agent::filter::Filter;
 use uwasa_agent::task;
-use uwasa_consul_core::agent::Input;
+use uwasa_consul_core::agent::{Agent, Input};
 use uwasa_consul_core::doctor::{
     Assessment, Examination, HostFacts, Member, QUERY, Report, Resource, Step, judge,
 };
@@ -20,12 +20,15 @@ use uwasa_platform_runtime::{host, limits, usage};
 
 use super::RunningAgent;
 use crate::config::Config;
-use crate::driver::last_wal_write;
+use crate::connections;
+use crate::driver::latest_wal_write;
 
 /// Most queries that wait for their answer.
 const QUERIES: usize = 16;
 /// How often an examination takes in what has arrived.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a report looks whether the trials have ended. A healthy cluster takes a few milliseconds.
+const TRIAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A report goes out without the facts that a stalled disk holds up for this long.
 const DISK_TIMEOUT: Duration = Duration::from_millis(500);
 /// How often a server reads the facts of its host for the other servers.
@@ -42,6 +45,7 @@ pub(crate) async fn serve(agent: &Arc<RunningAgent>) {
     task::spawn(async move {
         while let Some(event) = queries.next().await {
             if let AgentEvent::Query { id, .. } = *event {
+                try_work(&agent).await;
                 let payload = Box::pin(report(&agent)).await.encode(&agent.config.node);
                 // The query may be over. Its sender then lists this agent as unexamined.
                 let _ = agent.gossip.lan.respond(id, payload.into()).await;
@@ -61,6 +65,8 @@ async fn follow_host(agent: Arc<RunningAgent>) {
 /// Examines the datacenter.
 pub(crate) async fn examine(agent: &RunningAgent) -> Assessment {
     let (pool, driver) = (&agent.gossip.lan, &agent.driver);
+    // The agent answers its own query too, which replaces this first report once its trials have ended.
+    agent.driver.with(Agent::begin_trials);
     let (own, known) = (report(agent).await, members(agent).await);
     let (mut examination, first) = Examination::begin(&agent.config.node, known, own, driver.now());
     let (sender, mut records) = mpsc::unbounded_channel();
@@ -105,6 +111,14 @@ pub(crate) async fn examine(agent: &RunningAgent) -> Assessment {
     judge(&survey)
 }
 
+/// Begins this agent's trials, and waits for as long as its report should.
+async fn try_work(agent: &RunningAgent) {
+    agent.driver.with(Agent::begin_trials);
+    while agent.driver.with(|it, now| it.reporter(now).awaits_trials()) {
+        tokio::time::sleep(TRIAL_POLL_INTERVAL).await;
+    }
+}
+
 async fn members(agent: &RunningAgent) -> BTreeMap<String, Member> {
     let members = agent.gossip.lan.members().await.into_iter().filter_map(|it| {
         Some((it.name.to_string(), Member::new(it.socket_addr()?, it.status?, &it.tags)))
@@ -129,9 +143,13 @@ async fn host_facts(agent: &RunningAgent) -> HostFacts {
     let reading = tokio::task::spawn_blocking(move || read_usage(&data_dir, memory));
     let read = tokio::time::timeout(DISK_TIMEOUT, reading).await;
     let mut facts = read.ok().and_then(Result::ok).unwrap_or_default();
+    if connections::has_refused_lately() {
+        // The connections have only a share of the descriptors, so the count of all would not show it.
+        facts.note_usage(Resource::Files, 1, 1);
+    }
     facts.certificates = agent.tls.settings().expiries();
     if agent.config.server {
-        (facts.fsync, facts.settings) = (last_wal_write(), shared_settings(&agent.config));
+        (facts.fsync, facts.settings) = (latest_wal_write(), shared_settings(&agent.config));
     }
     facts
 }

@@ -12,9 +12,8 @@ use super::table::{Command, Kind};
 use super::warn;
 
 /// Commands that only the agent of `-http-addr` answers, whatever datacenter is named.
-const AGENT_ONLY: [&str; 16] = [
+const AGENT_ONLY: [&str; 15] = [
     "debug",
-    "doctor",
     "acl report",
     "acl set-agent-token",
     "force-leave",

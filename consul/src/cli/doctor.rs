@@ -1,10 +1,11 @@
 //! `doctor`: what is wrong with the datacenter, on one screen or as JSON, with the exit status of a Nagios plugin.
 
 use std::collections::BTreeSet;
-use std::io::Write as _;
+use std::io::{ErrorKind, Write as _};
 use std::time::Duration;
 
-use uwasa_consul_core::doctor::{Assessment, Code, Finding, Severity, listed};
+use serde_json::{Value, json};
+use uwasa_consul_core::doctor::{Assessment, Code, Finding, Severity, Summary, listed};
 use uwasa_core::text::shown;
 use uwasa_platform::terminal::stdout_is_screen;
 
@@ -12,9 +13,10 @@ use super::api::ApiError;
 use super::call::{Call, CommandResult};
 use super::error::{ArgumentError, CliError};
 use super::say;
+use crate::http_client::Error;
 
 pub(super) const NAME: &str = "doctor";
-/// The exit status if there is no result, for whatever reason. Status 1 would mean a warning.
+/// The exit status if the command line is wrong or the agent refuses. Status 1 would mean a warning.
 pub(super) const UNKNOWN: u8 = 3;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const COLUMNS: usize = 100;
@@ -28,13 +30,18 @@ pub(super) fn run(call: &Call) -> CommandResult {
     }
     let names = call.list("ignore").into_iter().flat_map(|list| list.split(','));
     let ignored = names.map(parse_code).collect::<Result<Vec<_>, _>>()?;
-    let request =
-        async { tokio::time::timeout(TIMEOUT, call.api.read("/v1/agent/doctor", &[])).await };
-    let response = call.api.runtime.block_on(request).map_err(|_| CliError::NoAssessment)?;
-    let mut assessment: Assessment = response.map_err(explain)?;
+    call.warn_unused(&["stale"], "the agent at -http-addr handles this command locally");
+    let request = async { tokio::time::timeout(TIMEOUT, ask(call)).await };
+    let mut assessment = match call.api.runtime.block_on(request) {
+        Ok(Err(CliError::Request { error, .. })) if is_down(&error) => {
+            return Ok(report_down(&error.to_string(), format));
+        }
+        Err(_) => return Ok(report_down("no answer within 10 s", format)),
+        Ok(result) => result?,
+    };
     assessment.ignore(&ignored);
     if format == "json" {
-        say(&format!("{:#}", serde_json::json!(assessment)));
+        say(&format!("{:#}", json!(assessment)));
     } else {
         let has_colour =
             stdout_is_screen() && std::env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
@@ -42,6 +49,42 @@ pub(super) fn run(call: &Call) -> CommandResult {
         let _ = writeln!(std::io::stdout(), "{}", screen(&assessment, has_colour).join("\n"));
     }
     Ok(assessment.status as u8)
+}
+
+async fn ask(call: &Call) -> Result<Assessment, CliError> {
+    if let Some(wanted) = call.api.datacenter() {
+        let agent: Value = call.api.read("/v1/agent/self", &[]).await.map_err(explain)?;
+        let own = agent["Config"]["Datacenter"].as_str().unwrap_or_default();
+        if !own.eq_ignore_ascii_case(wanted) {
+            return Err(CliError::OtherDatacenter { own: own.into(), wanted: wanted.into() });
+        }
+    }
+    call.api.read("/v1/agent/doctor", &[]).await.map_err(explain)
+}
+
+/// Whether no agent listens at the address, or it hangs up without a word. A socket that the user may not open says nothing of the agent.
+fn is_down(error: &ApiError) -> bool {
+    let ApiError::Send { error, .. } = error else { return false };
+    matches!(&**error, Error::Dial(_))
+        || matches!(&**error, Error::Unix { error, .. } if error.kind() != ErrorKind::PermissionDenied)
+        || matches!(&**error, Error::Http(error) if error.is_incomplete_message())
+}
+
+/// By the guidelines for Nagios plugins, a service that does not run is critical, and a monitor shows only standard output.
+fn report_down(why: &str, format: &str) -> u8 {
+    let message = format!("The agent is down or hangs: {}.", why.lines().next().unwrap_or(why));
+    let remedy = "Start it, or name its address with -http-addr or CONSUL_HTTP_ADDR.";
+    let status = Severity::Critical;
+    if format == "json" {
+        let finding = json!({"code": "agent_down", "severity": status, "nodes": [], "message": message, "remedy": remedy});
+        let summary = Summary::default();
+        let answer =
+            json!({"status": status, "findings": [finding], "unexamined": [], "summary": summary});
+        say(&format!("{answer:#}"));
+    } else {
+        say(&format!("CRITICAL: {message} {remedy}"));
+    }
+    status as u8
 }
 
 /// During an upgrade, the program on a host is often newer than the agent that runs there.
@@ -156,8 +199,6 @@ fn wrap(text: &str, indent: &str, rows: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use uwasa_consul_core::doctor::Summary;
-
     use super::*;
     use crate::fetched::StatusError;
 
@@ -187,7 +228,7 @@ mod tests {
             message: format!("{} \x07{}", "word ".repeat(number), "é".repeat(150)),
             remedy: "Repair it.".to_owned(),
         };
-        for (codes, each) in [(1, 1), (3, 40), (15, 200)] {
+        for (codes, each) in [(1, 1), (3, 40), (Code::ALL.len(), 200)] {
             let codes = &Code::ALL[..codes];
             let findings =
                 codes.iter().flat_map(|it| (0..each).map(|at| finding(it.0, at))).collect();

@@ -42,8 +42,10 @@ pub(super) enum CliError {
     Maintenance { action: &'static str, subject: &'static str, error: ApiError },
     #[error("Failed to join any nodes.")]
     NotJoined,
-    #[error("Error querying agent: no answer within 10 s")]
-    NoAssessment,
+    #[error(
+        "An agent examines only its own datacenter, and this one is in {own}. Ask an agent of {wanted}, with -http-addr"
+    )]
+    OtherDatacenter { own: String, wanted: String },
     #[error(
         "This agent cannot examine the datacenter. Ask one that runs Uwasa 0.2.0 or later, with -http-addr"
     )]

@@ -41,7 +41,7 @@ use crate::tls::Tls;
 use crate::{clock, rng};
 use link::Queue;
 use raft::Raft;
-pub(crate) use timings::last_wal_write;
+pub(crate) use timings::latest_wal_write;
 use writer::Outgoing;
 
 /// The longest sleep of the timer task, which also follows the wall clock.

@@ -1,7 +1,7 @@
 //! Times the requests and the disk jobs of the Raft thread, under Consul's names.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Instant;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use uwasa_consul_core::entry::Change;
 use uwasa_consul_core::replica::{Ask, Role};
@@ -10,11 +10,13 @@ use uwasa_consul_core::storage::Job;
 
 use crate::telemetry::record;
 
-/// The milliseconds that the last WAL write took; `u64::MAX` before the first one.
-static LAST_WAL_WRITE: AtomicU64 = AtomicU64::new(u64::MAX);
+/// When the latest WAL write began, and how long it took if it has ended.
+static LATEST_WAL_WRITE: Mutex<Option<(Instant, Option<Duration>)>> = Mutex::new(None);
 
-pub(crate) fn last_wal_write() -> Option<u64> {
-    Some(LAST_WAL_WRITE.load(Relaxed)).filter(|it| *it != u64::MAX)
+/// The milliseconds that the latest WAL write has taken. On a disk that hangs they keep growing.
+pub(crate) fn latest_wal_write() -> Option<u64> {
+    let (began, took) = (*LATEST_WAL_WRITE.lock().unwrap_or_else(PoisonError::into_inner))?;
+    took.unwrap_or_else(|| began.elapsed()).as_millis().try_into().ok()
 }
 
 /// A request that waits for its answer.
@@ -75,11 +77,16 @@ pub(super) fn run(job: Job, role: Role) -> Input {
         "raft.rpc.appendEntries.storeLogs"
     };
     let is_wal_write = !job.takes_snapshot() && !job.installs_snapshot();
-    let (began, done) = (Instant::now(), job.run());
+    let began = Instant::now();
+    let note = |took| {
+        if is_wal_write {
+            *LATEST_WAL_WRITE.lock().unwrap_or_else(PoisonError::into_inner) = Some((began, took));
+        }
+    };
+    note(None);
+    let done = job.run();
     let time = began.elapsed();
     record(name, time);
-    if is_wal_write {
-        LAST_WAL_WRITE.store(time.as_millis().try_into().unwrap_or(u64::MAX), Relaxed);
-    }
+    note(Some(time));
     Input::Disk(done)
 }

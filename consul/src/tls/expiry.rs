@@ -4,12 +4,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustls::pki_types::{CertificateDer, UnixTime};
+use uwasa_consul_core::doctor::{Certificate, CertificateKind};
 
 use crate::clock;
 
 const DAY: u64 = 24 * 3_600;
-/// Warnings begin this many seconds before a certificate expires.
-const NOTICE: u64 = 30 * DAY;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Usage {
@@ -29,6 +28,21 @@ struct Loaded {
     subject: String,
     /// Seconds since 1970.
     expires: u64,
+    /// The seconds for which it is valid in all.
+    lifetime: u64,
+}
+
+impl Loaded {
+    fn described(&self) -> Certificate {
+        let is_own = self.usage == Usage::Own;
+        let kind = if is_own { CertificateKind::Own } else { CertificateKind::Authority };
+        Certificate { kind, expires: self.expires, lifetime: Some(self.lifetime) }
+    }
+
+    /// When the warnings begin, in seconds since 1970.
+    fn due(&self) -> u64 {
+        self.expires.saturating_sub(self.described().notice())
+    }
 }
 
 /// The certificates that were read at the start or at one reload.
@@ -54,16 +68,27 @@ impl Certificates {
     pub(super) fn add(&mut self, usage: Usage, path: &Path, der: &CertificateDer<'static>) {
         let Ok((_, parsed)) = x509_parser::parse_x509_certificate(der) else { return };
         let expires = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
-        let subject = parsed.subject().to_string();
-        let loaded = Loaded { usage, path: path.to_owned(), der: der.clone(), subject, expires };
+        let begins = u64::try_from(parsed.validity().not_before.timestamp()).unwrap_or(0);
+        let (subject, lifetime) = (parsed.subject().to_string(), expires.saturating_sub(begins));
+        let loaded =
+            Loaded { usage, path: path.to_owned(), der: der.clone(), subject, expires, lifetime };
         if !self.loaded.contains(&loaded) {
             self.loaded.push(loaded);
         }
     }
 
     /// When the first certificate of a usage expires, in seconds since 1970.
-    pub(super) fn first_expiry(&self, usage: Usage) -> Option<u64> {
+    fn first_expiry(&self, usage: Usage) -> Option<u64> {
         self.loaded.iter().filter(|it| it.usage == usage).map(|it| it.expires).min()
+    }
+
+    /// Of the certificates of a usage, the first to expire and the first whose warnings begin.
+    pub(super) fn most_urgent(&self, usage: Usage) -> Vec<Certificate> {
+        let all = || self.loaded.iter().filter(|it| it.usage == usage);
+        let firsts = [all().min_by_key(|it| it.expires), all().min_by_key(|it| it.due())];
+        let mut found: Vec<_> = firsts.into_iter().flatten().map(Loaded::described).collect();
+        found.dedup();
+        found
     }
 
     /// The seconds until the first certificate of each usage expires.
@@ -77,7 +102,7 @@ impl Certificates {
 
     pub(super) fn warnings(&self, now: UnixTime) -> impl Iterator<Item = String> {
         let now = now.as_secs();
-        self.loaded.iter().filter(move |it| it.expires <= now + NOTICE).map(move |it| {
+        self.loaded.iter().filter(move |it| it.due() <= now).map(move |it| {
             let remedy = if it.usage == Usage::Skipped {
                 "it is not trusted; remove it, or set this host's clock and reload"
             } else {
@@ -96,8 +121,7 @@ impl Certificates {
 
     /// The time until the warnings change, or are repeated.
     pub(super) fn next_check(&self, now: UnixTime) -> Duration {
-        let changes =
-            self.loaded.iter().flat_map(|it| [it.expires.saturating_sub(NOTICE), it.expires]);
+        let changes = self.loaded.iter().flat_map(|it| [it.due(), it.expires]);
         let pauses = changes.map(|at| at.saturating_sub(now.as_secs())).filter(|pause| *pause > 0);
         Duration::from_secs(pauses.fold(DAY, u64::min))
     }
@@ -110,11 +134,12 @@ mod tests {
     #[test]
     fn warnings_begin_30_days_before_the_expiry_and_recur_daily() {
         let (path, der, expires) = ("cert.pem".into(), Vec::new().into(), 100 * DAY);
-        let own = Loaded { usage: Usage::Own, path, der, subject: "CN=a".to_owned(), expires };
+        let (subject, lifetime) = ("CN=a".to_owned(), 365 * DAY);
+        let own = Loaded { usage: Usage::Own, path, der, subject, expires, lifetime };
         let all = Certificates { loaded: vec![own], previous: Vec::new() };
         for (left, warning, pause) in [
-            (NOTICE + 5, None, 5),
-            (NOTICE, Some("cert.pem expires on 1970-04-11"), DAY),
+            (30 * DAY + 5, None, 5),
+            (30 * DAY, Some("cert.pem expires on 1970-04-11"), DAY),
             (7, Some("expires"), 7),
             (0, Some("has expired"), DAY),
         ] {

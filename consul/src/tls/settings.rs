@@ -265,19 +265,14 @@ impl Settings {
         self.automatic.issued.is_some()
     }
 
-    /// The first certificate of each kind to expire.
+    /// The certificates of each kind that need replacing first.
     pub(crate) fn expiries(&self) -> Vec<Certificate> {
-        let file = |usage, kind| Some((kind, self.certificates.first_expiry(usage)?));
         let issued = self.automatic.issued.as_ref().map(|Issued { valid, .. }| {
-            let lifetime = valid.end.saturating_sub(valid.start).as_secs();
-            (CertificateKind::Issued(lifetime), valid.end.as_secs())
+            let kind = CertificateKind::Issued(valid.end.saturating_sub(valid.start).as_secs());
+            Certificate { kind, expires: valid.end.as_secs(), lifetime: None }
         });
-        let all = [
-            file(Usage::Own, CertificateKind::Own),
-            file(Usage::Authority, CertificateKind::Authority),
-            issued,
-        ];
-        all.into_iter().flatten().map(|(kind, expires)| Certificate { kind, expires }).collect()
+        let files = [Usage::Own, Usage::Authority].map(|it| self.certificates.most_urgent(it));
+        files.into_iter().flatten().chain(issued).collect()
     }
 
     /// The seconds until the certificate of `auto_encrypt` expires; 0 without one.

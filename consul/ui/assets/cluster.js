@@ -5,6 +5,8 @@ import { sleep } from "./live.js";
 import { redraw, state } from "./state.js";
 
 const INTERVAL_MS = 2000;
+/** The page's agent may hear of a failure this much later than the catalog. */
+const GOSSIP_DELAY_MS = 10_000;
 const MEMBER_STATUSES = ["unknown", "alive", "leaving", "left", "failed"];
 
 /**
@@ -30,6 +32,21 @@ export const cluster = {
   /** @type {Map<string, string> | undefined} The gossip status of each member, as the page's agent sees it. */
   members: undefined,
 };
+
+/** Until this time the members are read again. */
+let membersDueUntil = 0;
+
+/** A text that changes when a server is lost or returns; undefined while the servers are unknown. */
+export const serverStates = () => cluster.raft?.Servers.map(({ Name, SerfStatus, Healthy }) => [Name, SerfStatus, Healthy]).join(" ");
+
+/**
+ * Reads the members now, and again until gossip has had time to agree with the catalog.
+ * @param {AbortSignal} signal
+ */
+export function followMembers(signal) {
+  membersDueUntil = Date.now() + GOSSIP_DELAY_MS;
+  readMembers(signal);
+}
 
 /**
  * @param {string} dc
@@ -60,14 +77,14 @@ export async function readMembers(signal) {
 }
 
 /**
- * Without a leader the catalog stands still, and only gossip says who has failed.
+ * Reads the members shortly after a change, and without a leader: then the catalog stands still, and only gossip says who has failed.
  * @param {AbortSignal} signal
  */
-export async function pollMembersWithoutLeader(signal) {
+export async function pollMembers(signal) {
   cluster.members = undefined;
   while (!signal.aborted) {
     await sleep(INTERVAL_MS, signal);
-    if (["no-leader", "no-servers"].includes(state.connection.state)) await readMembers(signal);
+    if (Date.now() < membersDueUntil || ["no-leader", "no-servers"].includes(state.connection.state)) await readMembers(signal);
   }
 }
 

@@ -44,6 +44,7 @@ mod wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use uwasa_core::io::QueryId;
 use uwasa_core::rng::Rng;
 
 use super::queue::Queue;
@@ -129,6 +130,12 @@ enum Event {
     Examine {
         host: NodeIndex,
         life: u32,
+    },
+    /// An agent looks whether its trials still hold up its response to this query of an examination.
+    Report {
+        host: NodeIndex,
+        life: u32,
+        query: QueryId,
     },
     /// A server fires the next event of its claim.
     Claim(NodeIndex),
@@ -285,6 +292,9 @@ impl Cluster {
             Event::AskReady { host, action } => self.ask_ready(host, action),
             Event::Examine { host, life } => {
                 doctor::Examiner(self).give(ProcessId { host, life }, doctor::Work::Poll);
+            }
+            Event::Report { host, life, query } => {
+                doctor::Examiner(self).give(ProcessId { host, life }, doctor::Work::Respond(query));
             }
             Event::Claim(host) => self.fire_claim(host),
             Event::Provision(host) => self.provision(host),

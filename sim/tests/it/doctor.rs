@@ -38,15 +38,21 @@ fn new_tags_keep_the_release_and_a_build_tag_of_the_user_replaces_it() {
 }
 
 #[test]
-fn a_server_may_be_blamed_for_its_failures_as_a_client() {
-    let keys = "servers = { count = 3, spare = 1 }\nduration = '105s'
-        work = [{ at = '100s', doctor = 'host1' }]
-        fault = [
-          { at = '5s', for = '12s', crash = 'host4' },
-          { at = '25s', for = '12s', crash = 'host4' },
-          { at = '45s', add_server = 'host4' },
-        ]";
-    assert_eq!(answers(keys), ["at 100s, found member_failed (host4)."]);
+fn a_leader_whose_followers_disks_hang_is_critical_until_they_write_again() {
+    let keys = "servers = 3\nduration = '80s'
+        fault = [{ at = '10s', for = '20s', slow_disk = 'host1..host3', sync = '25s' }]
+        work = [{ at = '11s', doctor = 'host5' }, { at = '70s', doctor = 'host5' }]";
+    let found = answers(keys);
+    assert!(found[0].starts_with("at 11s, found writes_fail; server_slow"), "{found:?}");
+    assert_eq!(found[1], "at 70s, found nothing wrong.");
+}
+
+#[test]
+fn a_server_that_has_left_is_missed_until_another_one_votes() {
+    let keys = "servers = { count = 3, spare = 1 }\nduration = '80s'
+        work = [{ at = '5s', remove_server = 'host3' }, { at = '38s', doctor = 'host1' }, { at = '75s', doctor = 'host1' }]
+        fault = [{ at = '42s', add_server = 'host4' }]";
+    assert_eq!(answers(keys), ["at 38s, found too_few_voters.", "at 75s, found nothing wrong."]);
 }
 
 #[test]

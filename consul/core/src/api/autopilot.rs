@@ -11,7 +11,7 @@ use crate::store::AutopilotRow;
 /// A summary of the servers' health.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ClusterHealth {
-    /// All voters are healthy.
+    /// All voters are healthy, and the leader commits.
     pub is_healthy: bool,
     /// How many voters may fail without losing the quorum.
     pub failure_tolerance: usize,
@@ -48,7 +48,7 @@ impl Cluster {
     #[must_use]
     pub fn health(&self) -> ClusterHealth {
         let voters = self.voters().count();
-        let healthy = self.voters().filter(|server| self.is_healthy(server)).count();
+        let healthy = self.voters().filter(|it| !self.cannot_commit && self.is_healthy(it)).count();
         ClusterHealth {
             is_healthy: voters > 0 && healthy == voters,
             failure_tolerance: healthy.saturating_sub(voters / 2 + 1),

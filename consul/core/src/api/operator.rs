@@ -86,6 +86,8 @@ pub struct Cluster {
     now: Instant,
     pub(crate) autopilot: AutopilotRow,
     pub(crate) verdict: Arc<Verdict>,
+    /// There is a leader, but writes fail.
+    pub(crate) cannot_commit: bool,
 }
 
 impl Operator {
@@ -190,6 +192,7 @@ impl Cluster {
             now,
             autopilot: AutopilotRow::initial(AutopilotConfig::default()),
             verdict: Arc::default(),
+            cannot_commit: false,
         }
     }
 

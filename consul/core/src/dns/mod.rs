@@ -42,7 +42,7 @@ use size::Budget;
 const TTL_MAX: u32 = i32::MAX.unsigned_abs();
 
 /// The DNS configuration. Times are in seconds.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Settings {
     /// The zone, without the trailing dot.
     pub domain: String,

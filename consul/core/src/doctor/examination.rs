@@ -1,7 +1,8 @@
 //! Collects the reports and tests the gossip paths, as a sans-IO state machine. It needs neither a leader nor the server port.
 //!
 //! It first asks all members for their reports. Then it works in rounds of one second, until nothing is in doubt or the rounds are
-//! over. Each round repeats the path tests that have not succeeded, and some rounds ask again, by name and through relays.
+//! over. Each round repeats the path tests that have not succeeded. It asks again, by name and through relays, the agents whose
+//! trials have not succeeded, and in some rounds those that are silent.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -100,7 +101,8 @@ impl Examination {
 
     /// The steps that are due; `None` once the examination is over. Call it several times a second.
     pub fn poll(&mut self, now: Instant) -> Option<Vec<Step>> {
-        let has_all = !self.members.keys().any(|name| self.is_silent(name));
+        let has_all = !self.members.keys().any(|name| self.is_silent(name))
+            && !self.reports.keys().any(|name| self.is_unproven(name));
         if self.round > 0 && has_all && self.has_leader() && self.broken().next().is_none() {
             return None;
         }
@@ -124,8 +126,18 @@ impl Examination {
         self.members[name].release.is_some() && !self.reports.contains_key(name)
     }
 
+    /// Whether the last report of an agent has a trial that has not succeeded.
+    fn is_unproven(&self, name: &str) -> bool {
+        self.reports.get(name).is_some_and(|(_, it)| it.is_trying || !it.failures.is_empty())
+    }
+
+    /// Whether the leader has reported. Among servers that send no report, the word of any agent must do.
     fn has_leader(&self) -> bool {
-        self.reports.values().any(|(_, report)| report.has_leader)
+        let mut reports = self.reports.iter();
+        if self.members.values().any(Member::is_foreign_server) {
+            return reports.any(|(_, (_, report))| report.has_leader);
+        }
+        reports.any(|(name, (_, report))| report.is_of_tried_leader(name))
     }
 
     fn broken(&self) -> impl Iterator<Item = (&String, &Path)> {
@@ -160,12 +172,14 @@ impl Examination {
         let lacks_leader = !self.has_leader();
         let is_in_doubt = |name: &String| {
             let member = &self.members[name];
-            let is_unproven = self.paths.get(name).is_some_and(|it| !it.large && !it.relayed);
-            member.release.is_some() && (is_unproven || member.is_server && lacks_leader)
+            let is_untested = self.paths.get(name).is_some_and(|it| !it.large && !it.relayed);
+            member.release.is_some() && (is_untested || member.is_server && lacks_leader)
         };
         let mut names = self.by_priority();
         names.retain(|name| {
-            self.is_silent(name) && (repeats || self.round == 1) || repeats && is_in_doubt(name)
+            self.is_silent(name) && (repeats || self.round == 1)
+                || repeats && is_in_doubt(name)
+                || !repeats && self.is_unproven(name)
         });
         steps.extend(by_name(&QueryParams { relay_factor: RELAYS, ..query(QUERY) }, names));
         let unacked = self.broken().filter(|(_, path)| repeats && !path.large && !path.small);
@@ -196,14 +210,15 @@ mod tests {
     use uwasa_core::trace::MemberStatus;
 
     use super::*;
-    use crate::doctor::build_tag;
+    use crate::doctor::{ServerFacts, build_tag};
 
     /// An examination of `count` clients, of which all but `c0` have reported.
     fn with_one_silent(count: usize) -> Examination {
         let tags = Tags::from_iter([("build", &*build_tag("1.22.0", "0.2.0"))]);
         let member = Member::new(([10, 0, 0, 1], 8301).into(), MemberStatus::Alive, &tags);
         let members = (0..count).map(|it| (format!("c{it}"), member.clone())).collect_tree();
-        let own = Report { has_leader: true, ..Report::default() };
+        let server = Some(ServerFacts { leader: Some("asked".into()), ..ServerFacts::default() });
+        let own = Report { has_leader: true, server, ..Report::default() };
         let (mut examination, _) = Examination::begin("asked", members, own, Instant::ZERO);
         (1..count)
             .for_each(|it| examination.on_report(&format!("c{it}"), &report(), Instant::ZERO));
@@ -228,6 +243,19 @@ mod tests {
         assert!(examination.poll(now).is_some());
         examination.on_report("c0", &report(), now);
         assert_eq!(examination.poll(now), None);
+    }
+
+    #[test]
+    fn an_agent_whose_trial_is_undecided_is_asked_again_until_its_failure_would_show() {
+        let mut examination = with_one_silent(1);
+        let trying = Report { is_trying: true, ..Report::default() }.encode("");
+        examination.on_report("c0", &trying, Instant::ZERO);
+        let asks = |second: &u64| {
+            let steps = examination.poll(Instant::from_nanos(second * SECOND)).unwrap();
+            examination.on_path("c0", true, true);
+            steps.iter().any(|it| matches!(it, Step::Query(query) if &*query.name == QUERY))
+        };
+        assert_eq!(Vec::from_iter((0..7).filter(asks)), [2, 4, 6]);
     }
 
     #[test]

@@ -28,7 +28,13 @@ pub enum Code {
     NotJoined,
     TwoClusters,
     ServerDiverged,
+    WritesFail,
+    WritesUnproven,
     MemberFailed,
+    TooFewVoters,
+    ClientsLost,
+    LookupFails,
+    DatacenterUnreachable,
     ServerPortBlocked,
     TlsRefused,
     GossipBlocked,
@@ -43,12 +49,18 @@ pub enum Code {
 
 impl Code {
     /// All codes with their names, in the order of their declaration.
-    pub const ALL: [(Self, &str); 15] = [
+    pub const ALL: [(Self, &str); 21] = [
         (Self::NoLeader, "no_leader"),
         (Self::NotJoined, "not_joined"),
         (Self::TwoClusters, "two_clusters"),
         (Self::ServerDiverged, "server_diverged"),
+        (Self::WritesFail, "writes_fail"),
+        (Self::WritesUnproven, "writes_unproven"),
         (Self::MemberFailed, "member_failed"),
+        (Self::TooFewVoters, "too_few_voters"),
+        (Self::ClientsLost, "clients_lost"),
+        (Self::LookupFails, "lookup_fails"),
+        (Self::DatacenterUnreachable, "datacenter_unreachable"),
         (Self::ServerPortBlocked, "server_port_blocked"),
         (Self::TlsRefused, "tls_refused"),
         (Self::GossipBlocked, "gossip_blocked"),
@@ -70,9 +82,11 @@ impl Code {
     #[must_use]
     pub const fn severity(self) -> Severity {
         match self {
-            Self::NoLeader | Self::NotJoined | Self::TwoClusters | Self::ServerDiverged => {
-                Severity::Critical
-            }
+            Self::NoLeader
+            | Self::NotJoined
+            | Self::TwoClusters
+            | Self::ServerDiverged
+            | Self::WritesFail => Severity::Critical,
             _ => Severity::Warning,
         }
     }

@@ -57,8 +57,35 @@ pub struct Report {
     /// How many of its registrations the catalog has refused for 5 s or more.
     #[serde(skip_serializing_if = "is_default")]
     pub refused: BTreeMap<RefusalCause, usize>,
+    /// The work that has not succeeded for 5 s or more.
+    #[serde(skip_serializing_if = "is_default")]
+    pub failures: Vec<Failure>,
+    /// A trial has neither succeeded nor failed yet, so the agent must be asked again.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_trying: bool,
+    /// It is a client that does not use a cluster that runs.
+    #[serde(skip_serializing_if = "is_default")]
+    pub refuses_cluster: bool,
     #[serde(skip_serializing_if = "is_default")]
     pub host: HostFacts,
+}
+
+/// A piece of an agent's work that an examination makes it try.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Trial {
+    /// The leader commits an entry.
+    Commit,
+    /// The agent answers a DNS query with its default token.
+    Lookup,
+    /// A server asks this other datacenter.
+    Ask(String),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Failure {
+    pub trial: Trial,
+    pub error: String,
 }
 
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -81,9 +108,12 @@ pub struct ServerFacts {
     /// On the leader: the connected voters that lag beyond autopilot's bounds, with the number of entries that each lacks.
     #[serde(skip_serializing_if = "is_default")]
     pub lagging: Vec<(String, u64)>,
-    /// The clients that have failed more than once within an hour, and how often; the worst come first.
+    /// Its `bootstrap_expect`.
     #[serde(skip_serializing_if = "is_default")]
-    pub flapping: Vec<(String, usize)>,
+    pub expects: usize,
+    /// How many clients have failed within the last ten minutes, and have not returned.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lost_clients: usize,
 }
 
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -125,16 +155,16 @@ pub enum RefusalCause {
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HostFacts {
-    /// What `why` says about failed servers and flapping clients.
+    /// What `why` says about failed servers.
     #[serde(skip_serializing_if = "is_default")]
     pub causes: Vec<(String, Diagnosis)>,
-    /// The first certificate of each kind to expire.
+    /// Of each kind of certificate, the first to expire and the first to need replacing.
     #[serde(skip_serializing_if = "is_default")]
     pub certificates: Vec<Certificate>,
     /// The percentage of each resource that is in use.
     #[serde(skip_serializing_if = "is_default")]
     pub usage: BTreeMap<Resource, u64>,
-    /// On a server: the milliseconds that its last WAL write took, with its fsync.
+    /// On a server: the milliseconds that its latest WAL write has taken with its fsync, whether or not it has ended.
     #[serde(skip_serializing_if = "is_default")]
     pub fsync: Option<u64>,
     /// On a server: the settings that all servers should share, by their keys in the configuration.
@@ -147,6 +177,24 @@ pub struct Certificate {
     pub kind: CertificateKind,
     /// In seconds since 1970.
     pub expires: u64,
+    /// The seconds for which a file's certificate is valid in all. Agents of 0.2.0 do not tell.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lifetime: Option<u64>,
+}
+
+impl Certificate {
+    /// From this many seconds before its expiry, it needs an operator's attention. A CA that issues short certificates renews them
+    /// late, so the notice is at most a quarter of the lifetime.
+    #[must_use]
+    pub fn notice(&self) -> u64 {
+        const DAY: u64 = 24 * 3_600;
+        match self.kind {
+            CertificateKind::Issued(lifetime) => lifetime / 4,
+            CertificateKind::Own | CertificateKind::Authority => {
+                (self.lifetime.unwrap_or(u64::MAX) / 4).clamp(DAY, 30 * DAY)
+            }
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -184,6 +232,11 @@ impl HostFacts {
 }
 
 impl Report {
+    /// Whether the agent `name` leads, and its trials have ended. If its commit has failed, the report says so.
+    pub(super) fn is_of_tried_leader(&self, name: &str) -> bool {
+        !self.is_trying && self.server.as_ref().is_some_and(|it| it.leader.as_deref() == Some(name))
+    }
+
     /// Encodes the report of the agent `name`. Long texts and lists are cut until it fits into the response to a query.
     #[must_use]
     pub fn encode(mut self, name: &str) -> Vec<u8> {
@@ -217,13 +270,14 @@ impl Report {
         self.reaches.truncate(2 * entries);
         self.dials.truncate(entries);
         self.dials.iter_mut().for_each(|dial| cut_text(&mut dial.why));
+        self.failures.truncate(entries);
+        self.failures.iter_mut().for_each(|failure| cut_text(&mut failure.error));
         self.host.causes.truncate(entries);
         if let Some(server) = &mut self.server {
             server.waits.iter_mut().for_each(cut_text);
             server.strangers.truncate(entries);
             server.divergence.servers.truncate(entries);
             server.lagging.truncate(entries);
-            server.flapping.truncate(entries);
         }
     }
 }

@@ -42,6 +42,12 @@ impl Member {
         }
     }
 
+    /// Whether it is a live server that sends no report. It may be the leader, so no evidence of a commit can be demanded.
+    #[must_use]
+    pub fn is_foreign_server(&self) -> bool {
+        self.is_server && self.is_alive() && self.release.is_none()
+    }
+
     pub(super) fn is_alive(&self) -> bool {
         self.status == MemberStatus::Alive
     }

@@ -4,23 +4,33 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::CollectTree as _;
 
-use super::finding::{Code, Finding, Severity};
+use super::finding::{Code, Finding};
 use super::judge::judge;
-use super::report::{FailedDial, Report};
+use super::report::{CertificateKind, FailedDial, Report};
 use super::survey::Survey;
 
 /// Judges a survey whose members are the voters, each with the address of its server port. The findings are those about broken links,
-/// lag and expired certificates.
+/// lag, and certificates and CAs that have expired.
 #[must_use]
 pub fn judge_voters(mut survey: Survey) -> Vec<Finding> {
     let ports = survey.members.iter().map(|(name, member)| (name.as_str(), member.addr.port()));
     let ports: BTreeMap<_, _> = ports.collect_tree();
     for (name, report) in &mut survey.reports {
         keep_links_among(&ports, name, report);
+        // A server refuses to start with an expired certificate, and no longer trusts an expired CA after a start.
+        let now = report.time / 1_000;
+        let certificates = &mut report.host.certificates;
+        certificates
+            .retain(|it| it.expires <= now && !matches!(it.kind, CertificateKind::Issued(_)));
     }
     let is_grave = |finding: &Finding| {
-        matches!(finding.code, Code::ServerPortBlocked | Code::TlsRefused | Code::ServerSlow)
-            || finding.code == Code::CertificateExpires && finding.severity == Severity::Critical
+        matches!(
+            finding.code,
+            Code::ServerPortBlocked
+                | Code::TlsRefused
+                | Code::ServerSlow
+                | Code::CertificateExpires
+        )
     };
     judge(&survey).findings.into_iter().filter(is_grave).collect()
 }
@@ -50,7 +60,7 @@ mod tests {
     use uwasa_core::trace::MemberStatus;
 
     use super::*;
-    use crate::doctor::{Certificate, CertificateKind, Member, Resource, ServerFacts};
+    use crate::doctor::{Certificate, Member, Resource, ServerFacts};
 
     const VOTERS: [&str; 3] = ["s1", "s2", "s3"];
     const NOW: u64 = 1_000;
@@ -77,13 +87,16 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_blocks_a_restart_only_once_it_has_expired() {
-        let with = |expires| {
-            let certificate = Certificate { kind: CertificateKind::Own, expires };
-            blamed(|it| it.host.certificates.push(certificate))
-        };
-        assert_eq!(with(NOW), ["s2"]);
-        assert!(with(NOW + 1).is_empty());
+    fn a_certificate_or_a_ca_blocks_a_restart_only_once_it_has_expired() {
+        for kind in [CertificateKind::Own, CertificateKind::Authority] {
+            let with = |expires| {
+                blamed(|it| {
+                    it.host.certificates.push(Certificate { kind, expires, lifetime: None })
+                })
+            };
+            assert_eq!(with(NOW), ["s2"]);
+            assert!(with(NOW + 1).is_empty());
+        }
     }
 
     #[test]

@@ -15,6 +15,7 @@ impl Replica {
         }
         self.clock = is_leader.then(|| (self.store.at(), now));
         self.session_timers.end();
+        self.contacts.latencies.clear();
         if !is_leader {
             let asks = self.reads.end();
             asks.into_iter().for_each(|id| self.answer(id, Err(Failure::NotLeader(None))));

@@ -7,6 +7,7 @@ mod frame;
 mod invariants;
 mod io;
 mod lag;
+mod latency;
 mod leader;
 mod lookahead;
 mod read_index;

@@ -4,28 +4,12 @@
 use uwasa_core::time::{Instant, duration_nanos};
 
 use super::Replica;
+use super::latency::Latency;
 
 /// A write is slow if it takes this many times as long as the commit. Group commit alone can double it.
 const SLOW_FACTOR: u64 = 4;
 /// The leadership moves after this many slow writes in a row, if they span as many election timeouts.
 const SLOW_WRITES: u64 = 5;
-
-/// Samples how long an index takes to reach the end of the log.
-#[derive(Default)]
-struct Latency {
-    pending: Option<(u64, Instant)>,
-    last: u64,
-}
-
-impl Latency {
-    /// Returns the entry of a sample that has just ended.
-    fn sample(&mut self, reached: u64, end: u64, now: Instant) -> Option<u64> {
-        let done = self.pending.take_if(|(index, _)| *index <= reached);
-        self.last = done.map_or(self.last, |(_, since)| now.nanos_since(since));
-        self.pending = self.pending.or((reached < end).then_some((end, now)));
-        done.map(|(index, _)| index)
-    }
-}
 
 #[derive(Default)]
 pub(super) struct DiskMonitor {

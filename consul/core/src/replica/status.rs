@@ -6,6 +6,7 @@ use uwasa_core::collections::CollectTree as _;
 use uwasa_core::time::{Instant, duration_nanos};
 
 use super::Replica;
+use super::latency::Latency;
 use crate::entry::ServerId;
 use crate::mutant::Mutant;
 use crate::raft::LogId;
@@ -38,7 +39,7 @@ pub struct Follower {
     pub matched: LogId,
     /// `None` if no message of it has arrived.
     pub contact: Option<Contact>,
-    /// It was heard lately, takes entries, and lacks few committed entries, by the autopilot configuration.
+    /// It was heard lately, acknowledges entries in time, and lacks few committed entries, by the autopilot configuration.
     pub keeps_up: bool,
 }
 
@@ -70,8 +71,9 @@ pub struct RaftStatus {
 pub(super) struct Contacts {
     servers: BTreeMap<ServerId, Contact>,
     leader: Option<Instant>,
-    /// On the leader: the match index of each, and when that last grew or lacked nothing.
-    advanced: BTreeMap<ServerId, (u64, Instant)>,
+    /// On the leader: how long each takes to acknowledge the end of the log. The commit index would not do as the measure, because it
+    /// stands still if most disks hang.
+    pub(super) latencies: BTreeMap<ServerId, Latency>,
 }
 
 impl Replica {
@@ -90,10 +92,13 @@ impl Replica {
                 self.contacts.servers.get(&from).filter(|known| self.is_recent(known, now));
             let since = unbroken.map_or(now, |known| known.since);
             self.contacts.servers.insert(from, Contact { last: now, since });
-            let matched = self.raft.progress(from).map_or(0, |it| it.0);
-            let advanced = self.contacts.advanced.entry(from).or_insert((0, now));
-            let has_advanced = matched > advanced.0 || matched >= self.raft.committed();
-            *advanced = (matched, if has_advanced { now } else { advanced.1 });
+            if let Some((matched, _)) = self.raft.progress(from).filter(|_| self.is_leader()) {
+                let latency = self.contacts.latencies.entry(from).or_default();
+                latency.sample(matched, self.raft.last(), now);
+                if matched >= self.raft.last() {
+                    latency.last = 0;
+                }
+            }
         }
     }
 
@@ -135,7 +140,8 @@ impl Replica {
         let config = self.autopilot().unwrap_or_default();
         let pause_max = self.stall_timeout().max(duration_nanos(config.last_contact_threshold));
         let matched = self.raft.progress(id).map_or(0, |it| it.0);
-        self.contacts.advanced.get(&id).is_some_and(|it| now.nanos_since(it.1) < pause_max)
+        self.contact(id).is_some_and(|it| now.nanos_since(it.last) < pause_max)
+            && self.contacts.latencies.get(&id).is_none_or(|it| it.current(now) < pause_max)
             && matched.saturating_add(config.max_trailing_logs) >= self.raft.committed()
     }
 

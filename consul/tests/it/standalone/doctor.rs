@@ -39,7 +39,10 @@ fn a_trouble_is_named_with_the_exit_status_of_a_nagios_plugin() {
     assert_eq!(answer["findings"][0]["nodes"], json!(["one", "two"]));
     assert!(on_terminal(&server, "doctor").contains("duplicate_node_id  one, two\n"));
     assert_eq!(doctor("-ignore=duplicate_node_id").0, Some(0));
-    for wrong in ["-ignore=nothing", "-format=xml", "-unknown", "-http-addr=unix:///missing"] {
+    for wrong in ["-ignore=nothing", "-format=xml", "-unknown", "-datacenter=elsewhere"] {
         assert_eq!(doctor(wrong).0, Some(3), "{wrong}");
     }
+    assert_eq!(doctor("-datacenter=dc1").0, Some(1));
+    let (status, screen) = doctor("-http-addr=unix:///missing");
+    assert!(status == Some(2) && screen.starts_with("CRITICAL: The agent is down"), "{screen}");
 }

@@ -59,4 +59,21 @@ fn the_overview_examines_seldom_and_is_green_only_with_a_recent_answer() {
         200,
     );
     page.sees_all(&["clock_skew", "<i>s2", "<i>It is off.", "Repair NTP."]);
+
+    page.click("Examine again");
+    answer(4, &healthy, 200);
+    page.sees("No findings");
+    // The loss of a server takes the green away, and starts an examination long before the regular one.
+    page.eval(
+        "void (fetch = (direct => async (url, options) => {
+            const response = await direct(url, options);
+            if (url.pathname != '/v1/operator/autopilot/health') return response;
+            const health = await response.json();
+            health.Servers[0].Healthy = false;
+            return new Response(JSON.stringify(health));
+        })(fetch))",
+    );
+    page.sees("the state has changed since");
+    answer(5, &healthy, 200);
+    page.sees("No findings");
 }

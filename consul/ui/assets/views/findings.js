@@ -1,6 +1,7 @@
 // The findings of `consul doctor`. An examination queries every member, so the page asks seldom, and keeps the result across views.
 
 import { explain, get, hasStatus, isUnknownToken } from "../api.js";
+import { serverStates } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock, counted } from "../format.js";
 import { sleep } from "../live.js";
@@ -8,8 +9,10 @@ import { redraw, state } from "../state.js";
 import { badge, empty, more, nodeLink, section } from "../widgets.js";
 
 const INTERVAL_MS = 120_000;
-/** The interval after the leader or the agent was lost, or has returned. */
+/** The interval while there are findings, and after the leader or the agent was lost or has returned. */
 const SHORT_INTERVAL_MS = 30_000;
+/** The pause before the examination that follows the loss or the return of a server. */
+const PAUSE_MS = 3000;
 /** The agent answers within 10 s. */
 const TIMEOUT_MS = 20_000;
 const TICK_MS = 1000;
@@ -18,7 +21,7 @@ const NAMES_SHOWN = 10;
 /** @typedef {{code: string, severity: string, nodes: string[], message: string, remedy: string}} Finding */
 /** @typedef {{status: string, findings: Finding[], unexamined: string[]}} Diagnosis */
 
-/** @type {{at: Date, situation: string, diagnosis?: Diagnosis, failure?: string} | undefined} The last examination. */
+/** @type {{at: Date, situation: string, servers?: string, diagnosis?: Diagnosis, failure?: string} | undefined} The last examination. */
 let last;
 /** @type {AbortController | undefined} Ends the examination that is under way. */
 let running;
@@ -30,6 +33,14 @@ addEventListener("account", () => {
 
 const situation = () => (state.connection.state === "connecting" ? "live" : state.connection.state);
 const ageMs = () => (last ? Date.now() - last.at.getTime() : Infinity);
+
+/** Whether a server was lost or has returned since the last examination began. */
+const haveServersChanged = () => [last?.servers, serverStates()].every(it => it !== undefined) && last?.servers !== serverStates();
+
+function intervalMs() {
+  if (haveServersChanged()) return PAUSE_MS;
+  return last?.situation === situation() && !last.diagnosis?.findings.length ? INTERVAL_MS : SHORT_INTERVAL_MS;
+}
 
 /** An agent examines only its own datacenter. */
 const isExaminable = () => !state.route.params.dc || state.route.params.dc === state.agent.dc;
@@ -44,7 +55,7 @@ function describe(error) {
 async function examine() {
   if (running) return;
   running = new AbortController();
-  const [{ signal }, before] = [running, situation()];
+  const [{ signal }, before, servers] = [running, situation(), serverStates()];
   redraw();
   /** @type {{diagnosis?: Diagnosis, failure?: string}} */
   const result = await get("agent/doctor", {}, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) })
@@ -52,14 +63,15 @@ async function examine() {
   if (signal.aborted) return;
   // A page that has just opened may not have noticed the loss of the leader yet.
   const isLeaderless = before === "live" && result.diagnosis?.findings.some(({ code }) => code === "no_leader");
-  [last, running] = [{ at: new Date(), situation: isLeaderless ? "no-leader" : before, ...result }, undefined];
+  [last, running] = [{ at: new Date(), situation: isLeaderless ? "no-leader" : before, servers: servers ?? serverStates(), ...result }, undefined];
   redraw();
 }
 
 /** @param {AbortSignal} signal Ends the schedule. An examination that has begun goes on, because the members answer it anyway. */
 export async function examineRegularly(signal) {
   while (!signal.aborted) {
-    if (isExaminable() && ageMs() >= (last?.situation === situation() ? INTERVAL_MS : SHORT_INTERVAL_MS)) examine();
+    if (last && isExaminable()) last.servers ??= serverStates();
+    if (isExaminable() && ageMs() >= intervalMs()) examine();
     await sleep(TICK_MS, signal);
   }
 }
@@ -83,7 +95,7 @@ function result() {
   if (!last.diagnosis) return h("p", { class: "empty" }, badge("", "Not examined"), " ", last.failure);
   const { status, findings } = last.diagnosis;
   if (findings.length > 0) return h("ul", { class: "cards" }, findings.map(card));
-  const isCurrent = status === "ok" && last.situation === situation();
+  const isCurrent = status === "ok" && last.situation === situation() && !haveServersChanged();
   return h("p", { class: "empty" }, isCurrent ? badge("healthy", "No findings") : "The last examination found nothing, but the state has changed since.");
 }
 

@@ -1,6 +1,6 @@
 // All nodes, and one node.
 
-import { cluster, pollMembersWithoutLeader, readMembers } from "../cluster.js";
+import { cluster, pollMembers, readMembers } from "../cluster.js";
 import { h } from "../dom.js";
 import { counted, duration } from "../format.js";
 import { maintenanceButton } from "../maintenance.js";
@@ -41,7 +41,7 @@ export const nodes = {
   summary: "nodes",
   needs: () => [["node"], ["service"]],
   title: () => "Nodes",
-  start: pollMembersWithoutLeader,
+  start: pollMembers,
   onData: refreshMembers,
   /** @param {{Page: import("../types.js").Page<CatalogNode>}} data */
   draw: ({ Page }) => [
@@ -76,7 +76,7 @@ export const node = {
   limit: 20,
   title: ({ name }) => name ?? "Node",
   breadcrumbs: () => h("p", { class: "crumbs" }, h("a", { href: link("nodes") }, "Nodes")),
-  start: pollMembersWithoutLeader,
+  start: pollMembers,
   onData: refreshMembers,
   /** @param {(CatalogNode & Details) | null} data */
   draw(data) {

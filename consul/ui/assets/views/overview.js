@@ -1,7 +1,7 @@
 // What is failing now, the state of the cluster, and what has changed lately.
 
 import { get } from "../api.js";
-import { cluster, pollMembersWithoutLeader, pollServers, readMembers } from "../cluster.js";
+import { cluster, followMembers, pollMembers, pollServers, readMembers } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock, counted, number } from "../format.js";
 import { link } from "../route.js";
@@ -87,11 +87,11 @@ export const overview = {
     [changes, membersRead] = [undefined, ""];
     examineRegularly(signal);
     pollServers(signal);
-    pollMembersWithoutLeader(signal);
+    pollMembers(signal);
   },
   /** @param {Overview} data */
   async onData({ Members }, signal) {
-    if (membersRead !== JSON.stringify(Members)) readMembers(signal);
+    if (membersRead !== JSON.stringify(Members)) (membersRead ? followMembers : readMembers)(signal);
     membersRead = JSON.stringify(Members);
     // After a failure the list stays as it is, until the next change.
     const next = await get("internal/ui/changes", { dc: state.route.params.dc }, { signal }).catch(() => changes);

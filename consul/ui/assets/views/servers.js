@@ -1,6 +1,6 @@
 // The Raft servers.
 
-import { cluster, pollMembersWithoutLeader, pollServers } from "../cluster.js";
+import { cluster, pollMembers, pollServers } from "../cluster.js";
 import { h } from "../dom.js";
 import { duration, number, parseDuration } from "../format.js";
 import { state } from "../state.js";
@@ -51,7 +51,7 @@ export const servers = {
   title: () => "Servers",
   start(signal) {
     pollServers(signal);
-    pollMembersWithoutLeader(signal);
+    pollMembers(signal);
   },
   draw() {
     if (!cluster.raft) return empty(cluster.failure || "Loading…");

@@ -107,5 +107,7 @@ pub enum DoctorFact {
         findings: Vec<(&'static str, Vec<NodeIndex>)>,
         /// The live members that announce a release with reports, and have sent none.
         silent: Vec<NodeIndex>,
+        /// A live server stands for another program, which no examination can try.
+        has_foreign_server: bool,
     },
 }

@@ -1,9 +1,9 @@
 //! The troubles and the healthy look-alikes of `sim audit doctor`.
 
 use uwasa_consul_core::doctor::Code::{
-    CertificateExpires, ClockSkew, DuplicateNodeId, GossipBlocked, MemberFailed, NoLeader,
-    NotJoined, ResourceLow, ServerDiverged, ServerPortBlocked, ServerSlow, SettingsDiffer,
-    SyncRefused, TlsRefused, TwoClusters,
+    CertificateExpires, ClientsLost, ClockSkew, DuplicateNodeId, GossipBlocked, MemberFailed,
+    NoLeader, NotJoined, ResourceLow, ServerDiverged, ServerPortBlocked, ServerSlow,
+    SettingsDiffer, SyncRefused, TlsRefused, TooFewVoters, TwoClusters, WritesFail,
 };
 use uwasa_consul_core::doctor::{Certificate, CertificateKind, Resource};
 
@@ -43,10 +43,12 @@ pub(super) const LOOK_ALIKES: &[Kind] = &[
         case.spared.push(client);
         at_any_time(case, "work", &format!("terminate = 'host{client}'"));
     }),
-    ("a server leaves", |case| {
-        let server = case.server();
-        case.spared.push(server);
-        at_any_time(case, "work", &format!("remove_server = 'host{server}'"));
+    ("a client fails twice", |case| {
+        let client = case.client();
+        for after in [0, 25] {
+            case.block("fault", after, &format!("for = '20s'\ncrash = 'host{client}'"));
+        }
+        case.asked_between = (START + 25 + DELAY, START + 30 + DELAY);
     }),
     ("a server is added", |case| {
         case.spared.push(case.spare());
@@ -129,13 +131,22 @@ pub(super) const TROUBLES: &[Kind] = &[
         case.block("fault", 0, &format!("crash = 'host{server}'"));
         case.expect(MemberFailed, &[server]);
     }),
-    ("a client fails twice", |case| {
-        let client = case.client();
-        for after in [0, 25] {
-            case.block("fault", after, &format!("for = '20s'\ncrash = 'host{client}'"));
-        }
-        case.asked_between = (START + 25 + DELAY, START + 30 + DELAY);
-        case.expect(MemberFailed, &[client]);
+    ("a server leaves", |case| {
+        let server = case.server();
+        case.spared.push(server);
+        case.block("work", 0, &format!("remove_server = 'host{server}'"));
+        case.expect(TooFewVoters, &[]);
+    }),
+    ("most clients crash", |case| {
+        case.block("fault", 0, &format!("crash = 'host{}..host{}'", case.spare() + 1, case.nodes));
+        case.expect(ClientsLost, &[]);
+    }),
+    ("most disks hang", |case| {
+        let hanging = case.servers / 2 + 1;
+        case.block("fault", 0, &format!("slow_disk = 'host1..host{hanging}'\nsync = '1h'"));
+        case.expect(WritesFail, &[]);
+        case.involved.extend(1..=hanging);
+        case.also = &[ServerSlow];
     }),
     ("a server restarts behind a firewall", |case| {
         let server = case.server();
@@ -179,7 +190,11 @@ pub(super) const TROUBLES: &[Kind] = &[
     }),
     ("a certificate expires", |case| {
         let (host, expires) = (case.any_host(), case.number(0, 29) * DAY);
-        case.facts(host).certificates.push(Certificate { kind: CertificateKind::Own, expires });
+        case.facts(host).certificates.push(Certificate {
+            kind: CertificateKind::Own,
+            expires,
+            lifetime: None,
+        });
         case.expect(CertificateExpires, &[host]);
     }),
     ("a token lacks a right", |case| {

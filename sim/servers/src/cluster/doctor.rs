@@ -7,6 +7,7 @@ use uwasa_consul_core::doctor::{
 };
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::command::Command;
+use uwasa_core::io::QueryId;
 use uwasa_core::wire;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::ServerFact;
@@ -22,6 +23,8 @@ use super::{Cluster, Context, Event, MILLISECOND};
 
 /// How often the examination is polled, as in `consul`.
 const POLL_INTERVAL: Nanos = 50 * MILLISECOND;
+/// How often a report looks whether the trials have ended, as in `consul`.
+const TRIAL_POLL_INTERVAL: Nanos = 10 * MILLISECOND;
 /// The most hosts that a note names for one finding.
 const NAMES_MAX: usize = 5;
 
@@ -39,6 +42,8 @@ pub(super) enum Work {
     Begin,
     Poll,
     Take(Tapped),
+    /// Responds to this query with the report, as soon as the trials allow it.
+    Respond(QueryId),
 }
 
 /// The part of all agents that runs `consul doctor` and answers its queries.
@@ -77,11 +82,12 @@ impl Examiner<'_> {
         let Some(process) = self.0.process(host) else { return };
         match (work, &mut process.examination) {
             (Work::Take(Tapped::Query(query)), _) => {
-                let payload = self.own_report(host, context).encode(name).into();
-                let response = Command::Respond { query: query.id, payload };
-                self.0.effects.push(Effect::Respond(host, Box::new(response)));
+                process.agent.begin_trials(now);
+                self.respond(host, query.id, context);
             }
+            (Work::Respond(query), _) => self.respond(host, query, context),
             (Work::Begin, None) => {
+                process.agent.begin_trials(now);
                 let (members, own) = (self.members(host, context), self.own_report(host, context));
                 let (examination, first) = Examination::begin(name, members, own, now);
                 if let Some(process) = self.0.process(host) {
@@ -109,6 +115,18 @@ impl Examiner<'_> {
             }
             (Work::Poll | Work::Take(_), None) => {}
         }
+    }
+
+    fn respond(&mut self, host: NodeIndex, query: QueryId, context: &Context<'_>) {
+        let it = &self.0.hosts[host as usize];
+        if it.agent().is_some_and(|agent| agent.reporter(context.local(host)).awaits_trials()) {
+            let at = self.0.facts.now.saturating_add(TRIAL_POLL_INTERVAL);
+            self.0.queue.push(at, Event::Report { host, life: it.life, query });
+            return;
+        }
+        let payload = self.own_report(host, context).encode(context.scenario.node_name(host));
+        let response = Command::Respond { query, payload: payload.into() };
+        self.0.effects.push(Effect::Respond(host, Box::new(response)));
     }
 
     /// Carries out steps of the examination, and plans its next poll.
@@ -197,5 +215,6 @@ fn as_fact(survey: &Survey, assessment: &Assessment, context: &Context<'_>) -> D
     DoctorFact::Answers {
         findings: assessment.findings.iter().map(blamed).collect(),
         silent: silent.filter_map(host).collect(),
+        has_foreign_server: survey.members.values().any(Member::is_foreign_server),
     }
 }

@@ -42,7 +42,7 @@ impl Agent {
         }
         self.connections().review_hello();
         self.shared.measure_lag();
-        self.shared.note_slow_voters();
+        self.shared.note_commits(self.shared.view.store.index() > before.store.index());
         self.requests().date_changes(before.store.modify_index());
         self.acl_duties().on_acl_changes(&before.store);
         self.requests().wake_readers(&before.store, changes);
@@ -131,6 +131,7 @@ impl Agent {
             Purpose::Aliases(read) => self.local_sync().on_alias_read(*read, result),
             Purpose::Fetch(key, round) => self.requests().on_fetched(&key, round, result),
             Purpose::Load(id) => self.requests().on_load_report(id, result),
+            Purpose::Trial(trial) => self.requests().on_trial(trial, result),
             Purpose::AclDuty => self.acl_duties().on_acl_duty(outcome(result)),
             Purpose::Copy(run) => self.acl_duties().on_copy(run, result),
             Purpose::Copied(run) => self.acl_duties().on_copied(run, outcome(result)),

@@ -245,6 +245,7 @@ impl Agent {
                 Timer::OtherServers => self.connections().review_cluster(),
                 Timer::ConsulTrial => self.connections().check_consul_trial(),
                 Timer::Report => self.shared.share_report(),
+                Timer::Trials => self.requests().repeat_trials(),
                 Timer::Aliases => self.local_sync().read_aliases(),
                 Timer::Leave | Timer::PollRemoval => self.membership().on_leave_timeout(timer),
             }

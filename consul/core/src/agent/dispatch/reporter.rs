@@ -12,6 +12,13 @@ pub struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
+    /// Whether the report should wait a little, because the trials of [`Agent::begin_trials`](super::Agent::begin_trials) have only just
+    /// begun.
+    #[must_use]
+    pub fn awaits_trials(&self) -> bool {
+        self.shared.trials.delays_report(self.now)
+    }
+
     /// The report, with the facts that the driver has read.
     #[must_use]
     pub fn report(&self, host: HostFacts) -> Report {
@@ -21,7 +28,7 @@ impl Reporter<'_> {
     /// The members about which [`HostFacts::causes`] should tell.
     #[must_use]
     pub fn failed_members(&self) -> Vec<String> {
-        self.shared.failed_members(self.now)
+        self.shared.failed_members()
     }
 
     /// See [`Settings::memory`](crate::agent::Settings::memory).

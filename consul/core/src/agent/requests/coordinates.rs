@@ -26,7 +26,7 @@ impl Requests<'_> {
     pub(super) fn batch_coordinates(&mut self, task: &Task, change: &Change) -> bool {
         let Change::Coordinates(moved) = change else { return false };
         let can_wait = self.shared.is_leader()
-            && !matches!(task.origin, Origin::Own(Purpose::CoordinateBatch))
+            && !matches!(task.origin, Origin::Own(Purpose::CoordinateBatch | Purpose::Trial(_)))
             && moved
                 .iter()
                 .all(|(node, _)| self.shared.view.store.coordinates().get(node).is_some());

@@ -21,6 +21,7 @@ mod recent;
 mod repeated;
 mod subscriptions;
 mod task;
+mod trials;
 mod views;
 mod wan;
 mod wire;

@@ -16,6 +16,7 @@ use crate::agent::io::{CacheStatus, ClusterError, LinkId, Output, RequestId, Res
 use crate::agent::meter::Account;
 use crate::agent::shared::Timer;
 use crate::api::{self, AclReply, Operation, Pending, Read};
+use crate::doctor::Trial;
 use crate::entry::{Coordinate, ServerId};
 use crate::local::AliasRead;
 use crate::rpc::{Credential, Message, RpcRequest};
@@ -54,6 +55,7 @@ pub(in crate::agent) enum Purpose {
     Fetch(Arc<ViewKey>, u64),
     /// Another server's part of the load report for this task.
     Load(RequestId),
+    Trial(Trial),
 }
 
 /// What a task waits for.

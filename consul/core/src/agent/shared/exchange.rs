@@ -10,15 +10,13 @@ use uwasa_core::time::{Instant, SECOND};
 
 use super::{Shared, Timer};
 use crate::agent::io::{LinkId, Member, Output};
-use crate::doctor::{self, HostFacts, Report, Survey};
+use crate::doctor::{self, HostFacts, Report, Survey, Trial};
 use crate::rpc::Message;
 
 /// How often a server looks whether its report has changed. It also looks whenever one of its links opens or closes.
 const REVIEW_INTERVAL: u64 = SECOND;
 /// An unchanged report is repeated at this interval, because either server's clock may have been set since.
 const REPEAT_INTERVAL: u64 = 20 * SECOND;
-/// Most flapping clients that a report names. After a partition, that could be all of them.
-const FLAPPING_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Exchange {
@@ -35,7 +33,9 @@ impl Shared {
 
     fn current_report(&self, now: Instant) -> Report {
         let mut report = self.report(self.exchange.host.clone(), now);
-        report.server.iter_mut().for_each(|server| server.flapping.truncate(FLAPPING_MAX));
+        // The other trials run only during an examination, and would make the gauge flicker with it.
+        report.failures.retain(|it| it.trial == Trial::Commit);
+        report.is_trying = false;
         report
     }
 
@@ -45,6 +45,8 @@ impl Shared {
             return;
         }
         self.set_timer(Timer::Report, REVIEW_INTERVAL);
+        self.troubles.forget_old_failures(self.now);
+        self.log_stall();
         let report = self.current_report(self.now);
         let is_known = self.exchange.sent.as_ref().is_some_and(|(at, sent)| {
             self.now.nanos_since(*at) < REPEAT_INTERVAL

@@ -22,6 +22,7 @@ mod readiness;
 mod report;
 mod servers;
 mod timers;
+mod trials;
 mod troubles;
 mod wan;
 
@@ -50,6 +51,7 @@ use obstacles::Obstacles;
 pub(super) use readiness::NotReady;
 pub(super) use servers::{is_server_node, is_unused};
 pub(super) use timers::{Timer, Timers};
+use trials::Trials;
 use troubles::Troubles;
 pub(super) use wan::{HEARTBEAT, Health, Wan, WanLink};
 
@@ -93,6 +95,7 @@ pub(super) struct Shared {
     pub(super) awaited: Awaited,
     pub(super) obstacles: Obstacles,
     pub(super) troubles: Troubles,
+    pub(super) trials: Trials,
     exchange: Exchange,
     pub(super) timers: Timers,
     pub(super) outputs: VecDeque<Output>,
@@ -172,6 +175,7 @@ impl Shared {
             awaited: awaited.unwrap_or_default(),
             obstacles: Obstacles::default(),
             troubles: Troubles::default(),
+            trials: Trials::default(),
             exchange: Exchange::default(),
             timers: Timers::default(),
             outputs: VecDeque::new(),

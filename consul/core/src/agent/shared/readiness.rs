@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use thiserror::Error;
 
 use super::Shared;
-use crate::doctor::{Code, Finding, judge_voters};
+use crate::doctor::{Finding, judge_voters};
 use crate::entry::{Peer, ServerId};
 
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -31,6 +31,8 @@ pub(in crate::agent) enum NotReady {
     NoVote,
     #[error("this server lags behind the leader")]
     Behind,
+    #[error("the leader cannot commit writes")]
+    CannotCommit,
     #[error("{healthy} of {voters} voters are healthy, so none may be stopped.{causes}")]
     NoTolerance { healthy: usize, voters: usize, causes: String },
 }
@@ -47,6 +49,8 @@ impl Shared {
             Err(NotReady::NoVote)
         } else if status.is_behind || !status.leads && view.raft.current_at.is_none() {
             Err(NotReady::Behind)
+        } else if self.cannot_commit(self.now) {
+            Err(NotReady::CannotCommit)
         } else {
             self.check_tolerance(expect)
         }
@@ -79,16 +83,11 @@ impl Shared {
     /// Why a voter is not healthy.
     fn flaw<'a>(&self, id: ServerId, peer: &Peer, findings: &'a [Finding]) -> Option<&'a str> {
         let is_other = id != self.view.status.id;
-        // A report remembers a lag for a while, and a rolling restart need not wait for that.
-        let holds =
-            |it: &&Finding| it.code != Code::ServerSlow || self.view.raft.lagging_voters > 0;
         if is_other && !self.discovery.is_alive(&peer.name) {
             Some("It has failed or left.")
         } else if self.view.verdict.diverged.contains(&id) {
             Some("Its state has diverged.")
-        } else if let Some(it) =
-            findings.iter().filter(holds).find(|it| it.nodes.contains(&peer.name))
-        {
+        } else if let Some(it) = findings.iter().find(|it| it.nodes.contains(&peer.name)) {
             Some(&it.message)
         } else {
             (is_other && self.links.to(id).is_none()).then_some("It is not connected.")

@@ -2,18 +2,24 @@
 
 use std::net::SocketAddr;
 
-use uwasa_core::time::{Instant, SECOND};
+use uwasa_core::time::{Instant, MILLISECOND, SECOND};
 use uwasa_core::trace::MemberStatus;
 
 use super::Shared;
 use crate::agent::io::DialStage;
 use crate::doctor::{Divergence, FailedDial, HostFacts, Report, Resource, ServerFacts};
 use crate::entry::ServerId;
+use crate::replica::Follower;
+use crate::server::View;
 
 /// After this time, every dial that began before the agent started has ended, and another has followed it.
 const START_TIME: u64 = 10 * SECOND;
 /// Most members whose failure a report explains.
 const CAUSES_MAX: usize = 8;
+/// A voter counts as connected if the leader has heard it this recently.
+const CONTACT_GAP_MAX: u64 = 500 * MILLISECOND;
+/// A server that has just come back gets this long to catch up.
+const CATCH_UP_TIME: u64 = 5 * SECOND;
 
 impl Shared {
     pub(in crate::agent) fn report(&self, mut host: HostFacts, now: Instant) -> Report {
@@ -35,16 +41,33 @@ impl Shared {
             reaches: reaches.cloned().collect(),
             dials: self.failed_dials(now),
             refused: self.troubles.refused(now),
+            failures: self.failures(now),
+            is_trying: self.trials.is_undecided(now),
+            refuses_cluster: self.discovery.chooser.is_waiting(),
             host,
         }
     }
 
-    /// The members about which the report should have the cause from `why`: failed servers and flapping clients.
-    pub(in crate::agent) fn failed_members(&self, now: Instant) -> Vec<String> {
+    /// The failed servers, about which the report should have the cause from `why`.
+    pub(in crate::agent) fn failed_members(&self) -> Vec<String> {
         let servers = self.members.all().filter(|member| member.server_port.is_some());
         let failed = servers.filter(|it| it.status == MemberStatus::Failed);
-        let flapping = self.troubles.flapping(now).into_iter().map(|(name, _)| name);
-        failed.map(|it| it.name.clone()).chain(flapping).take(CAUSES_MAX).collect()
+        failed.map(|it| it.name.clone()).take(CAUSES_MAX).collect()
+    }
+
+    /// On the leader: the voters that autopilot finds unhealthy although they are connected, with the entries that each lacks. Other
+    /// findings explain a voter that is down, or whose port is blocked.
+    fn lagging_voters(&self, now: Instant) -> Vec<(String, u64)> {
+        let View { raft, status, .. } = &*self.view;
+        let describe = |(id, follower): (&ServerId, &Follower)| {
+            let (peer, contact) = (status.servers.get(*id)?, follower.contact?);
+            let is_connected = self.links.to(*id).is_some()
+                && now.nanos_since(contact.last) < CONTACT_GAP_MAX
+                && now.nanos_since(contact.since) >= CATCH_UP_TIME;
+            let entries = raft.last_log.index.saturating_sub(follower.matched.index);
+            (peer.votes && is_connected && !follower.keeps_up).then(|| (peer.name.clone(), entries))
+        };
+        raft.followers.iter().filter_map(describe).collect()
     }
 
     fn server_facts(&self, now: Instant) -> ServerFacts {
@@ -52,7 +75,6 @@ impl Shared {
         let name = |id: ServerId| Some(status.servers.get(id)?.name.clone());
         let links = self.links.dialled.values();
         let strangers = links.filter(|it| it.open.as_ref().is_some_and(|open| open.is_stranger));
-        let lagging = self.troubles.slow_voters(now);
         ServerFacts {
             cluster: self.hello.cluster,
             leader: status.leader.and_then(name),
@@ -64,8 +86,9 @@ impl Shared {
                 index: self.view.verdict.index,
                 servers: self.view.diverged().filter_map(name).collect(),
             },
-            lagging: lagging.filter_map(|(id, entries)| Some((name(id)?, entries))).collect(),
-            flapping: self.troubles.flapping(now),
+            lagging: self.lagging_voters(now),
+            expects: self.settings.server.as_ref().map_or(0, |it| it.expect),
+            lost_clients: self.troubles.lost_clients(now),
         }
     }
 
@@ -94,8 +117,8 @@ impl Shared {
     }
 }
 
-/// A waiting server names its data directory and its files, which not every gossip member may know.
-fn without_paths(text: &str) -> String {
+/// A waiting server and a failed write name the data directory and its files, which not every gossip member may know.
+pub(super) fn without_paths(text: &str) -> String {
     let words = text.split(' ').map(|word| if word.contains(['/', '\\']) { "PATH" } else { word });
     words.collect::<Vec<_>>().join(" ")
 }

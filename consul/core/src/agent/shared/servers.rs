@@ -78,6 +78,7 @@ impl Shared {
         let initial = self.settings.server.as_ref().and_then(|it| it.autopilot).unwrap_or_default();
         cluster.autopilot = self.view.store.autopilot().unwrap_or(AutopilotRow::initial(initial));
         cluster.verdict = Arc::clone(&self.view.verdict);
+        cluster.cannot_commit = self.cannot_commit(now);
         cluster
     }
 

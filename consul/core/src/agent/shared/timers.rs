@@ -38,6 +38,8 @@ pub(in crate::agent) enum Timer {
     OtherServers,
     /// A server sends its report to the others, if it has changed.
     Report,
+    /// The trials of `consul doctor` that have failed are repeated.
+    Trials,
     Task(RequestId),
 }
 

@@ -1,30 +1,22 @@
-//! Remembers the troubles that count only once they last or recur, for this agent's report. A healthy agent stores nothing here.
+//! Remembers the troubles that count only once they last or pile up, for this agent's report. A healthy agent stores nothing here.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use uwasa_core::collections::Order as _;
-use uwasa_core::time::{Instant, MILLISECOND, SECOND};
+use uwasa_core::time::{Instant, SECOND};
 use uwasa_core::trace::MemberStatus;
 
 use super::Shared;
 use crate::agent::io::{DialFailure, DialStage, Input, LinkId, Member};
 use crate::doctor::RefusalCause;
-use crate::entry::ServerId;
 use crate::local::Item;
 
 /// A dial or a sync counts after it has failed for this long.
 const GRACE: u64 = 5 * SECOND;
 /// Failures that are further apart belong to different attempts to use a server. No dial takes this long.
 const DIAL_GAP_MAX: u64 = 20 * SECOND;
-/// A voter counts as connected if the leader has heard it this recently, and as slow if it stays behind for this long.
-const LAG_MIN: u64 = 500 * MILLISECOND;
-/// A slow disk catches up now and then, so a lag is reported for this long after it was last seen.
-const LAG_MEMORY: u64 = 15 * SECOND;
-/// How long, and how many, failures of clients are remembered.
-const FAILURE_MEMORY: u64 = 3_600 * SECOND;
-const FAILURES_MAX: usize = 16_384;
+/// For this long a client's failure counts as recent.
+const FAILURE_MEMORY: u64 = 600 * SECOND;
 
 /// The unbroken series of failed dials to one address.
 struct Streak {
@@ -38,12 +30,8 @@ pub(in crate::agent) struct Troubles {
     dials: BTreeMap<SocketAddr, Streak>,
     /// What the catalog refuses, and since when. `None` is the node.
     refusals: BTreeMap<Option<Item>, (Instant, RefusalCause)>,
-    /// On the leader: since when each connected voter has not kept up.
-    behind: BTreeMap<ServerId, Instant>,
-    /// On the leader: when each voter was last seen to be slow, and how many entries it lacked.
-    slow: BTreeMap<ServerId, (Instant, u64)>,
-    /// On a server: the failures of clients, oldest first.
-    failures: VecDeque<(Instant, String)>,
+    /// On a server: when each client that has failed recently did so.
+    failures: BTreeMap<String, Instant>,
 }
 
 impl Troubles {
@@ -87,21 +75,13 @@ impl Troubles {
         (streak.last.nanos_since(streak.first) >= GRACE).then_some(streak.failure.as_ref())
     }
 
-    pub(super) fn slow_voters(&self, now: Instant) -> impl Iterator<Item = (ServerId, u64)> {
-        let recent = self.slow.iter().filter(move |(_, it)| now.nanos_since(it.0) < LAG_MEMORY);
-        recent.map(|(id, (_, entries))| (*id, *entries))
+    /// How many clients have failed within the last ten minutes, and have neither returned nor been removed.
+    pub(super) fn lost_clients(&self, now: Instant) -> usize {
+        self.failures.values().filter(|at| now.nanos_since(**at) < FAILURE_MEMORY).count()
     }
 
-    /// The clients that have failed more than once, and how often; the worst come first.
-    pub(super) fn flapping(&self, now: Instant) -> Vec<(String, usize)> {
-        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-        for (_, name) in self.failures.iter().filter(|it| now.nanos_since(it.0) < FAILURE_MEMORY) {
-            *counts.entry(name).or_default() += 1;
-        }
-        let repeated = counts.into_iter().filter(|(_, count)| *count > 1);
-        let mut all: Vec<_> = repeated.map(|(name, count)| (name.to_owned(), count)).collect();
-        all.order_by_key(|(_, count)| Reverse(*count));
-        all
+    pub(super) fn forget_old_failures(&mut self, now: Instant) {
+        self.failures.retain(|_, at| now.nanos_since(*at) < FAILURE_MEMORY);
     }
 }
 
@@ -116,6 +96,7 @@ impl Shared {
             }
             Input::Member(member) => self.note_failure(member),
             Input::Members(members) => members.iter().for_each(|it| self.note_failure(it)),
+            Input::Reaped(name) => _ = self.troubles.failures.remove(name),
             _ => {}
         }
     }
@@ -166,37 +147,10 @@ impl Shared {
 
     fn note_failure(&mut self, member: &Member) {
         let was_alive = || self.members.get(&member.name).is_some_and(|it| !it.is_gone());
-        let has_failed = member.status == MemberStatus::Failed && member.server_port.is_none();
-        if has_failed && self.is_server() && was_alive() {
-            let (failures, now) = (&mut self.troubles.failures, self.now);
-            while failures.len() >= FAILURES_MAX
-                || failures.front().is_some_and(|it| now.nanos_since(it.0) >= FAILURE_MEMORY)
-            {
-                failures.pop_front();
-            }
-            failures.push_back((now, member.name.clone()));
-        }
-    }
-
-    /// Notes which voters a new view of the leader shows to lag.
-    pub(in crate::agent) fn note_slow_voters(&mut self) {
-        let (Troubles { behind, slow, .. }, view, now) = (&mut self.troubles, &self.view, self.now);
-        behind.retain(|id, _| view.raft.followers.contains_key(id));
-        // A voter whose port is blocked lags too, and the leader still hears it over the link that it has dialled itself.
-        let is_linked = |id: &ServerId| self.links.to(*id).is_some();
-        slow.retain(|id, _| view.raft.followers.contains_key(id) && is_linked(id));
-        for (id, follower) in &view.raft.followers {
-            // A server that has just come back needs a moment to catch up.
-            let is_connected = follower.contact.is_some_and(|contact| {
-                now.nanos_since(contact.last) < LAG_MIN && now.nanos_since(contact.since) >= GRACE
-            });
-            let votes = || view.status.servers.get(*id).is_some_and(|peer| peer.votes);
-            if follower.keeps_up || !is_connected || !is_linked(id) || !votes() {
-                behind.remove(id);
-            } else if now.nanos_since(*behind.entry(*id).or_insert(now)) >= LAG_MIN {
-                let entries = view.raft.commit_index.saturating_sub(follower.matched.index);
-                slow.insert(*id, (now, entries));
-            }
+        if member.status != MemberStatus::Failed {
+            self.troubles.failures.remove(&member.name);
+        } else if member.server_port.is_none() && self.is_server() && was_alive() {
+            self.troubles.failures.insert(member.name.clone(), self.now);
         }
     }
 }

@@ -7,8 +7,6 @@ use crate::doctor::finding::{Code, Finding, Severity};
 use crate::doctor::report::{CertificateKind, RefusalCause, Resource};
 use crate::doctor::survey::Survey;
 
-/// A certificate file is reported this many seconds before it expires.
-const NOTICE: u64 = 30 * 24 * 3_600;
 const USAGE_PERCENT_MAX: u64 = 90;
 const SKEW_MILLISECONDS_MAX: u64 = 30_000;
 
@@ -28,17 +26,15 @@ pub(super) fn expiring_certificates(survey: &Survey) -> Vec<Finding> {
     for (name, report) in survey.live_reports() {
         for certificate in &report.host.certificates {
             let replace = "Replace it, and run consul reload.";
-            let (what, notice, remedy) = match certificate.kind {
-                CertificateKind::Own => ("Its certificate", NOTICE, replace),
-                CertificateKind::Authority => ("A CA certificate that it trusts", NOTICE, replace),
-                CertificateKind::Issued(lifetime) => (
-                    "Its certificate from auto_encrypt",
-                    lifetime / 4,
-                    "Read in its log why the renewal fails.",
-                ),
+            let (what, remedy) = match certificate.kind {
+                CertificateKind::Own => ("Its certificate", replace),
+                CertificateKind::Authority => ("A CA certificate that it trusts", replace),
+                CertificateKind::Issued(_) => {
+                    ("Its certificate from auto_encrypt", "Read in its log why the renewal fails.")
+                }
             };
             let left = certificate.expires.saturating_sub(now);
-            if left >= notice {
+            if left >= certificate.notice() {
                 continue;
             }
             let verb = if left == 0 { "has expired" } else { "expires" };

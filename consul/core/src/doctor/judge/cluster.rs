@@ -8,7 +8,13 @@ use uwasa_core::why::Diagnosis;
 
 use super::{NAMES_MAX, grouped, most_common};
 use crate::doctor::finding::{Code, Finding, listed};
+use crate::doctor::report::ServerFacts;
 use crate::doctor::survey::Survey;
+
+/// Fewer failed clients are ordinary, however small the cluster is.
+const LOST_CLIENTS_MIN: usize = 3;
+/// A quicker fsync explains no lag.
+const SLOW_FSYNC_MILLISECONDS: u64 = 100;
 
 /// `no_leader`, or `not_joined` if the asked agent is alone.
 pub(super) fn leader(survey: &Survey) -> Vec<Finding> {
@@ -27,8 +33,13 @@ pub(super) fn leader(survey: &Survey) -> Vec<Finding> {
     let waits = grouped(survey.servers().filter_map(|(name, it)| Some((it.waits.as_ref()?, name))));
     let waits = waits.iter().map(|(why, names)| format!("On {}: {why}.", listed(names, NAMES_MAX)));
     let sentences: Vec<_> = [describe_voters(survey)].into_iter().chain(waits).collect();
-    let remedy =
-        "Repair the other findings. If most voters are lost for good, recover the cluster.";
+    // A recovery beside a running leader makes two clusters, and an agent that is cut off cannot know that there is none.
+    let mut reaches = survey.reports.get(&survey.asked).into_iter().flat_map(|it| &it.reaches);
+    let remedy = if reaches.any(|name| survey.members.contains_key(name)) {
+        "Repair the other findings. If most voters are lost for good, recover the cluster."
+    } else {
+        "This agent reaches no other server, so it may only be cut off. Check its network, and run consul doctor on the servers' hosts."
+    };
     vec![Finding::new(Code::NoLeader, [], sentences.join(" "), remedy)]
 }
 
@@ -95,42 +106,79 @@ pub(super) fn diverged_servers(survey: &Survey) -> Vec<Finding> {
 }
 
 pub(super) fn failed_members(survey: &Survey) -> Vec<Finding> {
-    let finding = |name, first: &str| {
+    let finding = |name| {
         let (cause, remedy) = explain_failure(survey, name);
-        Finding::new(Code::MemberFailed, [name], format!("{first}{cause}"), remedy)
+        Finding::new(Code::MemberFailed, [name], cause.to_owned(), remedy)
     };
-    let servers = survey.members.iter().filter(|(_, member)| member.is_server);
-    let failed = servers.filter(|(_, member)| member.status == MemberStatus::Failed);
-    let mut findings: Vec<_> = failed.map(|(name, _)| finding(name.as_str(), "")).collect();
+    // Gossip lists a server for days after autopilot has replaced it, and so it does Consul's servers after a move.
+    let voters = leading(survey).map_or_else(
+        || voters(survey),
+        |leader| leader.voters.iter().map(String::as_str).collect_tree(),
+    );
+    let failed = survey.members.iter().filter(|(name, member)| {
+        member.is_server
+            && member.status == MemberStatus::Failed
+            && (voters.is_empty() || voters.contains(name.as_str()))
+    });
+    let mut findings: Vec<_> = failed.map(|(name, _)| finding(name.as_str())).collect();
     // Gossip forgets a failed server after some days, and when the others restart.
     let is_reached =
         |name| survey.live_reports().any(|it| it.1.reaches.iter().any(|it| it == name));
-    for name in voters(survey) {
+    for name in voters {
         if !survey.members.contains_key(name) && !is_reached(name) {
             let message = "It is a voter, and no member of the gossip pool.".to_owned();
             let remedy = "Start it, or replace it and run consul force-leave.";
             findings.push(Finding::new(Code::MemberFailed, [name], message, remedy));
         }
     }
-    // A server that was cut off itself has seen all clients fail, so half of the servers must agree.
-    let flapping = survey
-        .servers()
-        .flat_map(|(by, server)| server.flapping.iter().map(move |(name, _)| (name.as_str(), by)));
-    for (name, witnesses) in grouped(flapping) {
-        let is_member = survey.members.get(name).is_some_and(|member| {
-            matches!(member.status, MemberStatus::Alive | MemberStatus::Failed)
-        });
-        if is_member && 2 * witnesses.len() >= survey.servers().count() {
-            findings.push(finding(name, "It has failed more than once within an hour. "));
-        }
-    }
     findings
+}
+
+/// What the leader says of itself.
+fn leading(survey: &Survey) -> Option<&ServerFacts> {
+    let name = most_common(survey.servers().filter_map(|(_, it)| it.leader.as_deref()))?;
+    survey.servers().find(|it| it.0 == name).map(|it| it.1)
+}
+
+pub(super) fn missing_voters(survey: &Survey) -> Vec<Finding> {
+    // A report that was cut to fit has no voters.
+    let Some(leader) = leading(survey).filter(|it| !it.voters.is_empty()) else {
+        return Vec::new();
+    };
+    let voting = survey.servers().filter(|(name, _)| leader.voters.iter().any(|it| it == name));
+    let expected = voting.map(|(_, it)| it.expects).max().unwrap_or(0);
+    let voters = leader.voters.len();
+    if voters >= expected {
+        return Vec::new();
+    }
+    let message = format!("The cluster has {voters} of the {expected} voters of bootstrap_expect.");
+    let remedy = format!(
+        "Add servers. If the smaller cluster is intended, set bootstrap_expect to {voters} on each server, and restart it."
+    );
+    vec![Finding::new(Code::TooFewVoters, [], message, &remedy)]
+}
+
+/// Only the leader's count is used, because a server that is cut off has seen all clients fail.
+pub(super) fn lost_clients(survey: &Survey) -> Vec<Finding> {
+    let lost = leading(survey).map_or(0, |it| it.lost_clients);
+    let live = survey.members.values().filter(|it| !it.is_server && it.is_alive()).count();
+    if lost < LOST_CLIENTS_MIN || lost <= live {
+        return Vec::new();
+    }
+    let message = format!("{lost} of {} clients have failed within ten minutes.", lost + live);
+    let remedy = "Check their hosts and their network. If they are gone on purpose, run consul force-leave for each, or wait ten minutes.";
+    vec![Finding::new(Code::ClientsLost, [], message, remedy)]
 }
 
 /// The cause that most agents give for a member's failure, and its remedy.
 fn explain_failure(survey: &Survey, name: &str) -> (&'static str, &'static str) {
     let causes = survey.live_reports().flat_map(|(_, report)| &report.host.causes);
-    let texts = causes.filter(|(about, _)| about == name).filter_map(|(_, cause)| {
+    let causes: Vec<_> = causes.filter(|(about, _)| about == name).map(|it| it.1).collect();
+    // A frozen process looks like a dead host to the agents that have not tried its TCP port.
+    let is_outweighed = |cause: Diagnosis| {
+        cause == Diagnosis::Unreachable && causes.contains(&Diagnosis::ProcessPaused)
+    };
+    let texts = causes.iter().filter(|it| !is_outweighed(**it)).filter_map(|cause| {
         Some(match cause {
             Diagnosis::ProcessDown => ("Its process is down.", "Start or replace it."),
             Diagnosis::Unreachable => {
@@ -176,7 +224,9 @@ pub(super) fn slow_servers(survey: &Survey) -> Vec<Finding> {
     let lagging = survey.servers().flat_map(|(_, server)| &server.lagging);
     let finding = |(name, entries): &(String, u64)| {
         let fsync = survey.reports.get(name).and_then(|report| report.host.fsync);
-        let fsync = fsync.map(|it| format!(" Its last fsync took {it} ms.")).unwrap_or_default();
+        let fsync = fsync.filter(|it| *it >= SLOW_FSYNC_MILLISECONDS);
+        let fsync =
+            fsync.map(|it| format!(" Its latest fsync has taken {it} ms.")).unwrap_or_default();
         let message = format!("It lags behind the leader, by {entries} log entries.{fsync}");
         Finding::new(Code::ServerSlow, [name.as_str()], message, "Check its disk and its load.")
     };

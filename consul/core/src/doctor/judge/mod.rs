@@ -5,6 +5,7 @@ mod cluster;
 mod paths;
 #[cfg(test)]
 mod tests;
+mod work;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,11 +18,13 @@ use super::survey::Survey;
 /// Most names that a message lists.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Survey) -> Vec<Finding>; 13] = [
+const RULES: [fn(&Survey) -> Vec<Finding>; 15] = [
     cluster::leader,
     cluster::two_clusters,
     cluster::diverged_servers,
     cluster::failed_members,
+    cluster::missing_voters,
+    cluster::lost_clients,
     cluster::duplicate_ids,
     cluster::slow_servers,
     cluster::differing_settings,
@@ -35,9 +38,14 @@ const RULES: [fn(&Survey) -> Vec<Finding>; 13] = [
 
 #[must_use]
 pub fn judge(survey: &Survey) -> Assessment {
+    let mut found: Vec<_> = RULES.iter().flat_map(|rule| rule(survey)).collect();
+    found.extend(work::unexplained_failures(survey, &found));
+    if found.is_empty() {
+        found.extend(work::missing_evidence(survey));
+    }
     // Findings that differ only in their nodes become one.
     let mut merged: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
-    for it in RULES.iter().flat_map(|rule| rule(survey)) {
+    for it in found {
         let key = (Reverse(it.severity), it.code, it.message, it.remedy);
         merged.entry(key).or_default().extend(it.nodes);
     }

@@ -5,8 +5,8 @@ use uwasa_core::why::Diagnosis;
 
 use super::*;
 use crate::doctor::{
-    Certificate, CertificateKind, Code, Divergence, FailedDial, Member, Path, RefusalCause, Report,
-    Resource, ServerFacts,
+    Certificate, CertificateKind, Code, Divergence, FailedDial, Failure, Member, Path,
+    RefusalCause, Report, Resource, ServerFacts, Trial,
 };
 
 const SERVERS: [&str; 3] = ["s1", "s2", "s3"];
@@ -91,11 +91,26 @@ impl Survey {
     }
 
     fn certify(&mut self, name: &str, kind: CertificateKind, expires: u64) {
-        self.report(name).host.certificates.push(Certificate { kind, expires });
+        self.report(name).host.certificates.push(Certificate { kind, expires, lifetime: None });
     }
 
-    fn flap(&mut self, witnesses: &[&str]) {
-        witnesses.iter().for_each(|name| self.server(name).flapping.push(("c2".into(), 2)));
+    fn certify_for_days(&mut self, lifetime: u64, left: u64) {
+        self.certify("s2", CertificateKind::Own, NOW + left * DAY - 1);
+        self.report("s2").host.certificates[0].lifetime = Some(lifetime * DAY);
+    }
+
+    fn fail_trial(&mut self, name: &str, trial: Trial) {
+        self.report(name).failures.push(Failure { trial, error: "it broke".to_owned() });
+    }
+
+    fn lose_clients(&mut self, recently: usize) {
+        ["c2", "c3"].into_iter().for_each(|name| self.fail(name));
+        self.server("s1").lost_clients = recently;
+    }
+
+    /// The server is no voter any more.
+    fn remove(&mut self, name: &str) {
+        self.server("s1").voters.retain(|it| it != name);
     }
 }
 
@@ -161,7 +176,58 @@ const TROUBLES: &[Case] = &[
         "member_failed s3",
         "voter",
     ),
-    (|it| it.flap(&["s1", "s3"]), "member_failed c2", "within an hour"),
+    (
+        |it| {
+            it.fail("s3");
+            let causes = [Diagnosis::ProcessPaused, Diagnosis::Unreachable, Diagnosis::Unreachable];
+            it.report("c1").host.causes = causes.map(|cause| ("s3".into(), cause)).into();
+        },
+        "member_failed s3",
+        "does not answer in time",
+    ),
+    (
+        |it| it.fail_trial("s1", Trial::Commit),
+        "!writes_fail ",
+        "s1 cannot commit a write: it broke.",
+    ),
+    (|it| it.kill("s1"), "writes_unproven ", "No leader has reported"),
+    (|it| it.report("s1").is_trying = true, "writes_unproven ", "No leader has reported"),
+    (|it| it.fail_trial("c2", Trial::Lookup), "lookup_fails c2", "default token: it broke."),
+    (
+        |it| it.fail_trial("s2", Trial::Ask("dc2".into())),
+        "datacenter_unreachable s2",
+        "dc2: it broke.",
+    ),
+    (
+        |it| {
+            it.fail_trial("c2", Trial::Lookup);
+            it.cut(&["c2"], "s2", true);
+            it.fail_trial("s2", Trial::Ask("dc2".into()));
+            it.cut(&["s2"], "far.dc2", false);
+        },
+        "server_port_blocked far.dc2; tls_refused c2",
+        "timeout",
+    ),
+    (
+        |it| {
+            it.lose_leader();
+            ["c1", "c2"].into_iter().for_each(|name| it.fail_trial(name, Trial::Lookup));
+            it.report("c1").refuses_cluster = true;
+        },
+        "!no_leader ; lookup_fails c1",
+        "it broke",
+    ),
+    (
+        |it| {
+            it.remove("s3");
+            it.server("s2").expects = 3;
+        },
+        "too_few_voters ",
+        "2 of the 3 voters",
+    ),
+    (|it| it.lose_clients(3), "clients_lost ", "3 of 4 clients"),
+    (|it| it.certify_for_days(3, 1), "certificate_expires s2", "expires on"),
+    (|it| it.certify_for_days(40, 10), "certificate_expires s2", "expires on"),
     (|it| it.cut(&["s1", "s2", "c3"], "s3", false), "server_port_blocked s3", "8300 fail: timeout"),
     (|it| it.cut(&["c2"], "s2", false), "server_port_blocked c2", "from c2 to s2"),
     (|it| it.cut(&["s2"], "s3", false), "server_port_blocked s2,s3", "from s2 to s3"),
@@ -197,7 +263,7 @@ const TROUBLES: &[Case] = &[
             it.report("s2").host.fsync = Some(2_500);
         },
         "server_slow s2",
-        "300 log entries. Its last fsync took 2500 ms",
+        "300 log entries. Its latest fsync has taken 2500 ms",
     ),
     (|it| it.report("c2").host.note_usage(Resource::Disk, 9, 10), "resource_low c2", "disk"),
     (|it| it.report("c1").time -= 30_000, "clock_skew c1", "30 s behind"),
@@ -219,11 +285,20 @@ const TROUBLES: &[Case] = &[
 const LOOK_ALIKES: &[fn(&mut Survey)] = &[
     |_| {},
     |it| it.fail("c2"),
-    |it| it.flap(&["s1"]),
+    |it| it.lose_clients(2),
+    |it| it.server("s2").lost_clients = 9,
     |it| {
-        it.flap(&SERVERS);
-        it.member("c2").status = Left;
+        it.fail("s3");
+        it.remove("s3");
     },
+    |it| {
+        it.remove("s3");
+        it.server("s3").expects = 5;
+    },
+    |it| it.report("c2").is_trying = true,
+    |it| it.certify_for_days(3, 2),
+    |it| it.certify_for_days(40, 11),
+    |it| it.certify_for_days(400, 31),
     |it| {
         it.kill("s3");
         it.member("s3").status = Left;
@@ -236,7 +311,10 @@ const LOOK_ALIKES: &[fn(&mut Survey)] = &[
         it.cut(&["s1", "s2"], "s3", false);
         it.report("s3").is_starting = true;
     },
-    |it| it.reports.retain(|name, _| name == "c1"),
+    |it| {
+        it.reports.retain(|name, _| name == "c1");
+        it.member("s1").release = None;
+    },
     |it| it.report("s3").server = Some(ServerFacts::default()),
     |it| it.server("s3").divergence = Divergence { index: 42, servers: strings(&["s3"]) },
     |it| it.certify("s2", CertificateKind::Own, NOW + 30 * DAY),
@@ -280,6 +358,16 @@ fn healthy_look_alikes_stay_green() {
 }
 
 #[test]
+fn an_agent_that_reaches_no_server_advises_no_recovery() {
+    let advises = |plant| judge_planted(plant).findings[0].remedy.contains("recover");
+    assert!(advises(Survey::lose_leader));
+    assert!(!advises(|it| {
+        it.lose_leader();
+        it.report("c1").reaches = strings(&["far.dc2"]);
+    }));
+}
+
+#[test]
 fn the_summary_counts_live_members_without_a_report_as_unexamined() {
     let Assessment { unexamined, summary, .. } = judge_planted(|it| {
         it.fail("c2");
@@ -299,7 +387,7 @@ fn a_report_of_many_troubles_is_cut_to_fit_a_response() {
     let (mut survey, name) = (healthy(), "a-rather-long-host-name.eu-west-1.example.com");
     (0..50).for_each(|_| survey.cut(&["s1"], name, true));
     survey.server("s1").waits = Some("é".repeat(600));
-    survey.server("s1").flapping = vec![(name.into(), 2); 500];
+    (0..50).for_each(|_| survey.fail_trial("s1", Trial::Ask(name.into())));
     let cut = Report::decode(&survey.report("s1").clone().encode(name)).unwrap();
     assert_eq!((&*cut.dials[0].server, cut.server.unwrap().voters), (name, strings(&SERVERS)));
     let client = survey.report("c1").clone();

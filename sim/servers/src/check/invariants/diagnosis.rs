@@ -5,6 +5,7 @@
 //! agent for that long. A cluster is *settled* if the asked host is well, and every other host is well or stopped.
 //!
 //! - An agent that is served answers within 10 s.
+//! - Under any faults, an answer is OK only if a leader has applied an entry during the examination or in the 5 s before it.
 //! - If a majority of the voters is stopped and all other hosts are healthy, the answer has `no_leader` or `not_joined`. With long
 //!   election timeouts, the voters must have been down for 10 s + 2 R.
 //! - In a settled cluster, `member_failed` names each stopped voter that has failed in the gossip of the asked agent.
@@ -13,7 +14,7 @@
 //! Being served says nothing about the link between two clients, so reports and gossip paths are judged only if a server is asked.
 //! `sim audit doctor` scores the findings during other troubles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::Finding;
@@ -26,6 +27,8 @@ use crate::check::server::{ClusterChecker, Truth};
 const ANSWER_TIME: Nanos = 10 * SECOND;
 /// A trouble appears, and a cured one disappears, within this time.
 const DELAY: Nanos = 30 * SECOND;
+/// Examinations share a commit for 3 s by the leader's clock, which may be slow.
+const SHARING_TIME: Nanos = 5 * SECOND;
 const FULL_SYNC: Nanos = 60 * SECOND;
 
 type Findings = [(&'static str, Vec<NodeIndex>)];
@@ -37,6 +40,9 @@ pub(super) struct Checker {
     /// Since when each host has had no agent; `None` while it has one. A host that has never had one is missing.
     stopped_since: BTreeMap<NodeIndex, Option<Nanos>>,
     has_diverged: bool,
+    /// The servers that believe that they lead, and when one of them last applied an entry.
+    leaders: BTreeSet<NodeIndex>,
+    committed_at: Option<Nanos>,
 }
 
 impl Checker {
@@ -58,14 +64,17 @@ impl Checker {
             |is_it: fn(ActionKind) -> bool| truth.plan.actions.iter().any(|it| is_it(it.kind));
         let has_copies = plans(|it| it.target().is_some());
         match code {
-            // A client's earlier failures count for an hour.
-            "member_failed" => blamed.iter().all(|it| {
-                let host = truth.host(*it);
-                *it >= truth.plan.count || host.was_client || host.served_since.is_none()
+            "member_failed" => blamed.iter().all(|it| truth.host(*it).served_since.is_none()),
+            "too_few_voters" => truth.membership.history().next().is_some_and(|voters| {
+                let expected = truth.plan.overrides().filter_map(|it| it.bootstrap_expect);
+                voters.len() < expected.fold(truth.plan.bootstrap_expect, u32::max) as usize
             }),
+            "clients_lost" => {
+                (0..).zip(&truth.hosts).filter(|it| self.is_stopped(it.0, began)).count() >= 3
+            }
             // Whether a follower keeps up depends on the load, and the checker does not see the links to other datacenters.
             "server_slow" => true,
-            "server_port_blocked" => truth.plan.federation.is_some(),
+            "server_port_blocked" | "datacenter_unreachable" => truth.plan.federation.is_some(),
             "gossip_blocked" => !truth.host(asked).is_server,
             "two_clusters" | "duplicate_node_id" => has_copies,
             "server_diverged" => self.has_diverged,
@@ -143,14 +152,29 @@ impl ClusterChecker for Checker {
             ServerFact::Host(HostState::Off | HostState::Down) => {
                 self.stopped_since.entry(node).or_default().get_or_insert(at);
                 self.began.remove(&node);
+                self.leaders.remove(&node);
             }
             ServerFact::Host(_) => _ = self.stopped_since.insert(node, None),
             ServerFact::State(StateFact::HasStrayKey(true)) => self.has_diverged = true,
+            // A server leads once it has applied the first entry of its term.
+            ServerFact::Leads { .. } => {
+                self.leaders.insert(node);
+                self.committed_at = Some(at);
+            }
+            ServerFact::Follows | ServerFact::Ended => _ = self.leaders.remove(&node),
+            ServerFact::Reached { .. } if self.leaders.contains(&node) => {
+                self.committed_at = Some(at)
+            }
             ServerFact::Doctor(DoctorFact::Begins) => _ = self.began.insert(node, at),
-            ServerFact::Doctor(DoctorFact::Answers { findings, silent }) => {
+            ServerFact::Doctor(DoctorFact::Answers { findings, silent, has_foreign_server }) => {
                 let Some(began) = self.began.remove(&node) else { return };
                 finding.exercise();
-                if let Some(flaw) = self.flaw((node, began), findings, silent, truth) {
+                let has_committed = self.committed_at.is_some_and(|it| it + SHARING_TIME >= began);
+                let is_unfounded = findings.is_empty() && !has_committed && !has_foreign_server;
+                let flaw = self.flaw((node, began), findings, silent, truth).or_else(|| {
+                    is_unfounded.then(|| "is OK, although no leader has committed anything".into())
+                });
+                if let Some(flaw) = flaw {
                     finding.violate(at, || format!("doctor on {} {flaw}", truth.name(node)));
                 }
             }
@@ -182,7 +206,18 @@ mod tests {
     }
 
     fn ask(stand: &mut Stand, at: u64, findings: &Findings, silent: &[NodeIndex]) -> String {
-        let answer = DoctorFact::Answers { findings: findings.to_vec(), silent: silent.to_vec() };
+        stand.observe(at, 0, &ServerFact::Reached { index: at });
+        answer_without_commit(stand, at, findings, silent)
+    }
+
+    fn answer_without_commit(
+        stand: &mut Stand,
+        at: u64,
+        findings: &Findings,
+        silent: &[NodeIndex],
+    ) -> String {
+        let (findings, silent) = (findings.to_vec(), silent.to_vec());
+        let answer = DoctorFact::Answers { findings, silent, has_foreign_server: false };
         stand.observe(at, 0, &ServerFact::Doctor(DoctorFact::Begins));
         stand.observe(at + 1, 0, &ServerFact::Doctor(answer)).first()
     }
@@ -198,6 +233,12 @@ mod tests {
         }
         assert_eq!(ask(cluster().serve(1), 31, &[], &[]), "");
         assert!(ask(cluster().serve(1), 31, &[], &[4]).contains("has no report of host5"));
+    }
+
+    #[test]
+    fn ok_needs_a_recent_commit() {
+        let flaw = answer_without_commit(cluster().serve(1), 31, &[], &[]);
+        assert!(flaw.ends_with("is OK, although no leader has committed anything"), "{flaw}");
     }
 
     #[test]

@@ -270,7 +270,8 @@ fn one_unreachable_voter_of_five_leaves_the_others_ready() {
 fn an_expired_certificate_of_one_voter_makes_all_unready_until_it_is_replaced() {
     let (mut world, _) = cluster(1);
     for (expires, is_ready) in [(0, false), (u64::MAX, true)] {
-        let certificates = vec![Certificate { kind: CertificateKind::Own, expires }];
+        let certificates =
+            vec![Certificate { kind: CertificateKind::Own, expires, lifetime: None }];
         world.input(2, Input::HostFacts(HostFacts { certificates, ..HostFacts::default() }.into()));
         world.pass(SECOND);
         for server in 0..3 {

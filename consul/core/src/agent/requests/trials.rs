@@ -1,0 +1,110 @@
+//! The requests with which an agent tries its work for `consul doctor`. None of them changes data or wakes a watcher.
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use hickory_proto::op::{Message, MessageType, OpCode, Query};
+use hickory_proto::rr::{Name, RecordType};
+use uwasa_core::time::SECOND;
+
+use super::Requests;
+use super::task::{Origin, Purpose};
+use crate::agent::io::{ClusterError, Response};
+use crate::agent::shared::Timer;
+use crate::dns;
+use crate::doctor::Trial;
+use crate::entry::Change;
+use crate::http::TokenKind;
+use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
+
+/// No examination takes longer.
+const EXAMINATION_TIME: u64 = 10 * SECOND;
+/// How long a trial looks for a server. With all of `rpc_hold_timeout`, its error would come after the examination.
+const HOLD_MAX: u64 = 2 * SECOND;
+const REPEAT_INTERVAL: u64 = SECOND / 2;
+
+/// The query for the servers of a datacenter; empty for the agent's own.
+fn question(datacenter: &str, agent: &str) -> RpcRequest {
+    let mut message = Message::new(0, MessageType::Query, OpCode::Query);
+    let name = Name::from_ascii("consul.service.consul.").expect("a valid name");
+    message.add_query(Query::query(name, RecordType::A));
+    let settings = dns::Settings { domain: "consul".to_owned(), ..dns::Settings::default() };
+    let bytes = message.to_vec().expect("one short question fits into a message");
+    let question = DnsQuestion::new(bytes.into(), settings, agent);
+    RpcRequest::Dns(DnsQuestion { datacenter: datacenter.to_owned(), ..question })
+}
+
+impl Requests<'_> {
+    /// Begins the trials for an examination.
+    pub(in crate::agent) fn begin_trials(&mut self) {
+        self.shared.trials.wanted_until = self.now.plus_nanos(EXAMINATION_TIME);
+        for trial in self.possible_trials() {
+            self.shared.trials.demand(trial, self.now);
+        }
+        self.repeat_trials();
+    }
+
+    /// Submits each trial that has not succeeded, for as long as an examination may want its result.
+    pub(in crate::agent) fn repeat_trials(&mut self) {
+        let is_wanted = self.now < self.shared.trials.wanted_until;
+        let possible = if is_wanted { self.possible_trials() } else { Vec::new() };
+        let unproven = &mut self.shared.trials.unproven;
+        unproven.retain(|trial, _| possible.contains(trial));
+        let mut due = Vec::new();
+        for (trial, it) in unproven {
+            if !std::mem::replace(&mut it.is_running, true) {
+                due.push(trial.clone());
+            }
+        }
+        if !self.shared.trials.unproven.is_empty() {
+            self.shared.advance_timer(Timer::Trials, REPEAT_INTERVAL);
+        }
+        for trial in due {
+            self.submit_trial(trial);
+        }
+    }
+
+    fn possible_trials(&self) -> Vec<Trial> {
+        // Consul's servers would need other calls, and a datacenter that has left has no links.
+        let lookup = (!self.shared.consul.are_used).then_some(Trial::Lookup);
+        let commit = self.shared.is_leader().then_some(Trial::Commit);
+        let others = self.shared.wan.by_distance().into_iter();
+        lookup.into_iter().chain(commit).chain(others.map(|it| Trial::Ask(it.into()))).collect()
+    }
+
+    fn submit_trial(&mut self, trial: Trial) {
+        let node = &self.shared.settings.context.node;
+        let (request, credential) = match &trial {
+            Trial::Commit => {
+                (RpcRequest::Apply(Change::Coordinates(Vec::new())), self.shared.own_credential())
+            }
+            Trial::Lookup => (question("", node), self.shared.credential(TokenKind::Dns)),
+            Trial::Ask(datacenter) => (question(datacenter, node), self.shared.own_credential()),
+        };
+        let mut task = self.new_task(Origin::Own(Purpose::Trial(trial)), Arc::new(request));
+        task.hold = task.hold.min(HOLD_MAX);
+        (task.credential, task.until) = (credential, self.now.plus_nanos(task.hold));
+        self.begin(task);
+    }
+
+    pub(in crate::agent) fn on_trial(
+        &mut self,
+        trial: Trial,
+        result: Result<Response, ClusterError>,
+    ) {
+        let error = match result.map(Response::render) {
+            Ok(RpcResponse::Dns(_) | RpcResponse::Done(Ok(()))) => None,
+            Ok(response) => Some(ClusterError::of_response(response)),
+            Err(error) => Some(error),
+        };
+        match (error, &trial) {
+            // A datacenter that refuses the anonymous token has answered.
+            (None, _) | (Some(ClusterError::Denied(_)), Trial::Ask(_)) => {
+                self.shared.trials.note_success(trial, self.now);
+            }
+            (Some(error), _) => self.shared.trials.note_error(&trial, error.to_string()),
+        }
+    }
+}
