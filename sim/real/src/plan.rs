@@ -132,6 +132,28 @@ mod tests {
     }
 
     #[test]
+    fn an_election_timeout_becomes_the_multiplier_that_means_it_to_the_program() {
+        let ours = "Consul v1.22.0\nUwasa v0.1.6 (commit unknown)\n";
+        for (election, version, expected) in [
+            ("5s", CONSUL, Some(json!(null))),
+            ("1s", CONSUL, Some(json!(1))),
+            ("10s", CONSUL, Some(json!(10))),
+            ("11s", CONSUL, None),
+            ("500ms", ours, Some(json!(1))),
+            ("1s", ours, Some(json!(null))),
+            ("2s", ours, Some(json!(10))),
+            ("400ms", ours, None),
+            ("5s", ours, None),
+        ] {
+            let plan =
+                plan(&format!("servers = {{ count = 3, election = '{election}' }}"), version);
+            let found =
+                plan.ok().map(|it| it.settings[0]["performance"]["raft_multiplier"].clone());
+            assert_eq!(found, expected, "{election} with {version}");
+        }
+    }
+
+    #[test]
     fn another_program_is_compared_with_the_rules_of_serf_and_hardware_gives_a_note() {
         let plan = plan("servers = { count = 3, sync = '9ms' }", CONSUL).expect("a plan");
         assert_eq!(*plan.simulated().root().config.rules(), StateRules::serf());

@@ -1,5 +1,7 @@
 //! The configuration file of a `consul` agent.
 
+use std::ops::RangeInclusive;
+
 use serde_json::{Value, json};
 use uwasa_consul_config::consul::RawConfig;
 use uwasa_consul_config::consul::keys::GossipConfig;
@@ -20,7 +22,10 @@ const GOSSIP_LAN: [&str; 6] = [
     "retransmit_mult",
     "suspicion_mult",
 ];
-/// `raft_multiplier` counts these. Uwasa's election timeout is never below `ELECTION_MIN`.
+/// Both programs take a `raft_multiplier` from 1 to 10, and have the same default.
+const MULTIPLIERS: RangeInclusive<u64> = 1..=10;
+const MULTIPLIER_DEFAULT: u64 = 5;
+/// Uwasa's `raft_multiplier` counts these steps, and its election timeout is never below `ELECTION_MIN`. Consul's counts seconds.
 const ELECTION_STEP: Nanos = 200 * MILLISECOND;
 const ELECTION_MIN: Nanos = 500 * MILLISECOND;
 
@@ -44,20 +49,10 @@ pub(super) fn of_host(
         (file["server"], file["bootstrap_expect"]) = (true.into(), servers.bootstrap_expect.into());
     }
     add_agent(&mut file, servers);
-    match servers.election {
-        SECOND => {}
-        ELECTION_MIN if program.is_uwasa => file["performance"]["raft_multiplier"] = 1.into(),
-        // Consul's timeout is 1 s times the multiplier, so the same number would mean another time there.
-        time if program.is_uwasa
-            && time.is_multiple_of(ELECTION_STEP)
-            && (ELECTION_MIN..=2 * SECOND).contains(&time) =>
-        {
-            file["performance"]["raft_multiplier"] = (time / ELECTION_STEP).into();
-        }
-        _ => lacking.push("servers.election".to_owned()),
-    }
-    if servers.election == SECOND && !program.is_uwasa {
-        file["performance"]["raft_multiplier"] = 1.into();
+    match multiplier(servers.election, program) {
+        Some(MULTIPLIER_DEFAULT) => {}
+        Some(it) => file["performance"]["raft_multiplier"] = it.into(),
+        None => lacking.push("servers.election".to_owned()),
     }
     match &keys(&scenario.config.keyring)[..] {
         [] => {}
@@ -81,6 +76,14 @@ pub(super) fn of_host(
     }));
     file["checks"] = checks(&servers.agent.checks, "node");
     (file, lacking)
+}
+
+/// The `raft_multiplier` that gives the program this election timeout, if one does.
+fn multiplier(election: Nanos, program: &Program) -> Option<u64> {
+    MULTIPLIERS.into_iter().find(|it| {
+        election
+            == if program.is_uwasa { ELECTION_MIN.max(it * ELECTION_STEP) } else { it * SECOND }
+    })
 }
 
 fn add_agent(file: &mut Value, Servers { agent, .. }: &Servers) {
