@@ -25,6 +25,7 @@ use crate::journal::{Entry, Fact};
 use crate::plan::Plan;
 use crate::router::Load;
 use crate::schedule::{Step, steps};
+use crate::warm_up::WarmUp;
 use crate::{consul, lifecycle, serf};
 
 /// A warm cluster gets the longer of these times to form. Its agents start one after the other.
@@ -172,12 +173,14 @@ async fn await_starts(cluster: &Cluster) {
 
 /// Starts the agents of a warm cluster, and waits until they know each other and have nothing more to say.
 async fn form(cluster: &Rc<Cluster>, present: &[NodeIndex]) -> Result<(), Error> {
-    let (timeout, mut obstacle) =
-        (FORMING_TIMEOUT.max(FORMING_TIMEOUT_PER_HOST * present.len() as u64), String::new());
+    let (warm_up, mut obstacle) =
+        (WarmUp::of(cluster.scenario(), &cluster.plan.programs), String::new());
+    let timeout =
+        warm_up.spread + FORMING_TIMEOUT.max(FORMING_TIMEOUT_PER_HOST * present.len() as u64);
     // Any request to an agent may hang, so the timeout covers all of them.
     let Ok(formed) = tokio::time::timeout(
         Duration::from_nanos(timeout),
-        assemble(cluster, present, &mut obstacle),
+        assemble(cluster, present, warm_up, &mut obstacle),
     )
     .await
     else {
@@ -191,7 +194,8 @@ async fn form(cluster: &Rc<Cluster>, present: &[NodeIndex]) -> Result<(), Error>
     let config = &cluster.scenario().config;
     // The random part puts the faults at any phase of the agents' timers.
     let phase = cluster.rng().below(duration_nanos(config.probe_interval) + 1);
-    sleep(SETTLING_INTERVALS * duration_nanos(config.gossip_interval) + phase).await;
+    let settling = SETTLING_INTERVALS * duration_nanos(config.gossip_interval);
+    sleep(settling.max(warm_up.wait) + phase).await;
     Ok(())
 }
 
@@ -199,9 +203,12 @@ async fn form(cluster: &Rc<Cluster>, present: &[NodeIndex]) -> Result<(), Error>
 async fn assemble(
     cluster: &Rc<Cluster>,
     present: &[NodeIndex],
+    warm_up: WarmUp,
     obstacle: &mut String,
 ) -> Result<(), Error> {
-    for &host in present {
+    let (began, starts) = (Instant::now(), warm_up.starts(present, &mut cluster.rng()));
+    for (at, host) in starts {
+        sleep(at.saturating_sub(duration_nanos(began.elapsed()))).await;
         *obstacle = format!("{} has not started and joined", cluster.name(host));
         lifecycle::start(cluster, host, OnDisk::None)?;
         cluster.ready(host).await;

@@ -25,6 +25,7 @@ mod serf;
 mod settings;
 mod support;
 mod verdict;
+mod warm_up;
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
