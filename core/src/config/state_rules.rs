@@ -53,8 +53,8 @@ rules! {
     /// Send and deliver user events and queries in the order of their Lamport times. Off: they are sent in the order of
     /// memberlist's queue, and delivered as they stand in a packet or a push/pull.
     ordered_events,
-    /// Gossip a new broadcast at once, within the same transmit limit. If all members have this rule, also keep the last
-    /// transmissions for a late round. Off: at the next gossip tick.
+    /// While all members have this rule, gossip a new broadcast at once, and keep its last transmissions for a late round. Off: all
+    /// transmissions leave at the gossip ticks.
     eager_gossip,
     /// Send up to three transmissions of a broadcast to this node's neighbors in an order that all members share. A node that
     /// is cut off from most members also searches for the others, and prefers them. Off: all targets are random.

@@ -10,9 +10,9 @@
 //! One late round is pending at a time, so a message can wait for the next one. A leave, forced leave or change of tags whose command
 //! waits for the transmit limit is not held back at its origin.
 //!
-//! Beside Serf's agents there is no late round ([`Swim::may_prolong_gossip`](crate::swim::Swim::may_prolong_gossip)), and the last
-//! transmissions leave with the ordinary rounds. From ten members on it would come just after their handlers of a coalesced event, so
-//! an agent that its handler has restarted would run the event again.
+//! Beside Serf's agents there are neither eager rounds nor a late one ([`Swim::gossips_eagerly`](crate::swim::Swim::gossips_eagerly)).
+//! From ten members on the late round would come just after their handlers of a coalesced event, so an agent that its handler has
+//! restarted would run the event again.
 
 use super::{Node, Turn};
 use crate::base::math::retransmit_limit;
@@ -27,7 +27,7 @@ const LATE_DIVISOR: u32 = 4;
 impl Node {
     /// How many of `limit` transmissions are late ones.
     pub(super) fn late_transmissions(&self, limit: u32) -> u32 {
-        if self.swim.may_prolong_gossip(&self.config) {
+        if self.swim.gossips_eagerly(&self.config) {
             last_transmissions(limit, &self.config)
         } else {
             0
@@ -60,7 +60,7 @@ impl Node {
             return;
         }
         self.ripen_broadcasts();
-        if !self.swim.may_prolong_gossip(&self.config) {
+        if !self.swim.gossips_eagerly(&self.config) {
             // The node may have fallen asleep before it learned of an agent of Serf.
             let (swim, mut cx) = self.swim(turn);
             return swim.sleep_until_late_round(false, &mut cx);

@@ -383,12 +383,12 @@ impl Node {
             }
             Role::Recall { to } => self.on_recalled(to, accepted.then(|| message.body()), turn),
             Role::Heal { node } if accepted => self.join_if_absent(node, Role::Reconnect, turn),
+            Role::Reconnect => self.rearm_reconnect(turn),
             Role::Ping { .. }
             | Role::Seek { .. }
             | Role::Heal { .. }
             | Role::Inbound
-            | Role::Closing { .. }
-            | Role::Reconnect => {}
+            | Role::Closing { .. } => {}
         }
     }
 
@@ -420,7 +420,11 @@ impl Node {
             }
             Role::Seed { op, to } => self.on_seed_pinged(op, to, None, turn),
             Role::Recall { to } => self.on_recalled(to, None, turn),
-            Role::Reconnect | Role::Heal { .. } => self.push_pull_ended(true, true, false, turn),
+            Role::Heal { .. } => self.push_pull_ended(true, true, false, turn),
+            Role::Reconnect => {
+                self.push_pull_ended(true, true, false, turn);
+                self.rearm_reconnect(turn);
+            }
             Role::Rejoin { to } => {
                 self.push_pull_ended(true, true, false, turn);
                 self.on_rejoin_done(to, false, turn);
@@ -431,6 +435,11 @@ impl Node {
     fn rearm_push_pull(&mut self, turn: &mut Turn<'_>) {
         let (swim, mut cx) = self.swim(turn);
         swim.schedule_push_pull(&mut cx);
+    }
+
+    fn rearm_reconnect(&mut self, turn: &mut Turn<'_>) {
+        let (serf, _, mut cx) = self.serf(turn);
+        serf.on_reconnect_ended(&mut cx);
     }
 
     fn on_stream_ping(&mut self, id: StreamId, body: &[u8], turn: &mut Turn<'_>) -> bool {

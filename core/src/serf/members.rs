@@ -393,6 +393,18 @@ impl Serf {
             let (subject, to) = (profile.node, profile.socket_addr());
             cx.trace(Trace::Reconnecting { subject, to });
             cx.actions.push(Action::Reconnect { to });
+            // The end of the attempt moves the timer.
+            let end = cx.now + cx.config.tcp_timeout;
+            cx.timers.set(TimerKind::Reconnect, end + cx.config.reconnect_interval);
+        }
+    }
+
+    /// Serf's agent waits a whole interval from the end of an attempt. Behind a cut it therefore dials only every 40 s.
+    pub(crate) fn on_reconnect_ended(&mut self, cx: &mut SwimCx<'_>) {
+        let interval = duration_nanos(cx.config.reconnect_interval);
+        if interval > 0 && !cx.config.rules().heal_partitions {
+            self.reconnect_phase = cx.now.as_nanos() % interval;
+            cx.timers.set(TimerKind::Reconnect, cx.now.plus_nanos(interval));
         }
     }
 

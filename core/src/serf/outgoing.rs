@@ -163,7 +163,7 @@ impl Outgoing {
         let repeats = kind != QueueKind::Intent
             && swim.sees_loss(now, self.has_burst(now))
             && self.len(kind) <= REPEATED_MAX
-            && swim.may_prolong_gossip(config);
+            && swim.gossips_eagerly(config);
         Self::transmit_limit(swim, config).saturating_mul(1 + u32::from(repeats))
     }
 

@@ -80,11 +80,13 @@ impl Swim {
         retransmit_limit(config.retransmit_mult, self.table.len())
     }
 
-    /// Whether a message may stay in this node's gossip for longer than in Serf's: for the late round, or for its repeats under loss.
+    /// Whether eager rounds, the late round and the repeats under loss apply. Otherwise this node gossips with Serf's timing.
     ///
-    /// An agent of Serf that restarts without a snapshot runs every event that gossip still brings. So all members in the table must
-    /// have the same mark as this node, including the dead and those that have left, because they may be restarting.
-    pub(crate) fn may_prolong_gossip(&self, config: &Config) -> bool {
+    /// An agent of Serf that restarts without a snapshot runs every event that gossip still brings, so gossip must not last longer than
+    /// Serf's. Eager rounds without the late round would end sooner than Serf's, and a short blackout could swallow them all. So all
+    /// members in the table must have the same mark as this node, including the dead and those that have left, because they may be
+    /// restarting.
+    pub(crate) fn gossips_eagerly(&self, config: &Config) -> bool {
         let is_alike = |pair: &[VsnCount; 2]| pair[0].vsn.has_mark() == pair[1].vsn.has_mark();
         config.rules().eager_gossip && self.table.versions().array_windows().all(is_alike)
     }

@@ -3,7 +3,7 @@
 //! docs/protocol.md, "Transmit limit". Both make probes miss their timeout. Only on a full line does the direct ack still arrive.
 //!
 //! Under loss, the transmit limit of queries and user events is doubled. A queue of more than 8 messages keeps its limit, so a flood
-//! costs no more. Beside Serf's agents the limit is never doubled (`Swim::may_prolong_gossip`). A node assumes loss in these cases:
+//! costs no more. Beside Serf's agents the limit is never doubled (`Swim::gossips_eagerly`). A node assumes loss in these cases:
 //!
 //! - A relay has brought the ack for one of its probes within the last ten probe intervals.
 //! - It has relayed an ack within that time, and has no burst.

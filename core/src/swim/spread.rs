@@ -4,7 +4,8 @@
 //! successor in one shared order, nobody is missed unless a packet is lost or a member is down.
 //!
 //! With `eager_gossip`, the round of a new message takes the place of a later tick, and at most two rounds come in a row. A node that has
-//! just answered a join waits for its tick, because a Go member would take old events for new ones until it has read that answer.
+//! just answered a join waits for its tick, because a Go member would take old events for new ones until it has read that answer. Beside
+//! Serf's agents every round waits for its tick ([`Swim::gossips_eagerly`]).
 //!
 //! With `ring_gossip`, the neighbors of the three rounds are the next live member, then the previous one, and then the second next. That
 //! rule does not apply with `gossip_nodes = 1`, or if a round reaches all members anyway.
@@ -65,7 +66,7 @@ impl Swim {
             return;
         }
         self.spread.turn = 0;
-        if cx.config.rules().eager_gossip && !is_held && self.has_peers() {
+        if !is_held && self.has_peers() && self.gossips_eagerly(cx.config) {
             self.gossip_at_once(cx);
         }
     }
@@ -106,7 +107,7 @@ impl Swim {
 
     /// Accounts for a gossip round.
     pub(super) fn pay_round(&mut self, cx: &SwimCx<'_>) {
-        if cx.config.rules().eager_gossip {
+        if self.gossips_eagerly(cx.config) {
             let interval = duration_nanos(cx.config.gossip_interval);
             let limit = cx.now.plus_nanos(interval.saturating_mul(EAGER_BURST));
             self.spread.paid_at = self.spread.paid_at.max(cx.now).plus_nanos(interval).min(limit);

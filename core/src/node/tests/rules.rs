@@ -95,6 +95,17 @@ pub(super) fn forgetful(is_on: bool) -> Config {
 }
 
 #[test]
+fn serfs_reconnect_interval_begins_when_the_last_attempt_has_timed_out() {
+    let mut wire = quiet(Config::from(Options::lan()).with_rules(StateRules::serf()), 6);
+    wire.cut_at = 3;
+    wire.run(seconds(120));
+    let before = wire.attempts();
+    wire.run(seconds(400));
+    // Behind a cut, agents of Serf 0.9.4 log an attempt every 40 s.
+    assert_eq!(wire.attempts() - before, 6 * 10);
+}
+
+#[test]
 fn halves_that_have_reaped_each_other_merge() {
     for is_on in [true, false] {
         let mut wire = quiet(forgetful(is_on), 6);
@@ -226,6 +237,24 @@ fn there_is_no_late_round_while_an_agent_of_serf_is_a_member() {
     wire.restart_with(11, StateRules::default(), 3);
     wire.run(seconds(10));
     assert!(outlasts_a_handler(&mut wire), "the last agent of Serf is replaced");
+}
+
+#[test]
+fn beside_an_agent_of_serf_gossip_waits_for_the_ticks_and_so_outlasts_a_blackout() {
+    // How many members have an event at once, and whether its gossip goes on after 600 ms.
+    let course = |rules| {
+        let mut wire = beside(rules);
+        wire.send_event("e", 0, false);
+        wire.run(Duration::from_millis(20));
+        let at_once = wire.reached(1);
+        wire.run(Duration::from_millis(580));
+        let before = wire.datagrams;
+        wire.run(Duration::from_millis(300));
+        (at_once, wire.datagrams > before)
+    };
+    assert_eq!(course(StateRules::default()).0, 12);
+    let (at_once, goes_on) = course(StateRules::serf());
+    assert!(at_once <= 4 && goes_on, "{at_once}, {goes_on}");
 }
 
 #[test]

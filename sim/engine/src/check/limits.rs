@@ -3,7 +3,8 @@
 //! | symbol | meaning |
 //! |---|---|
 //! | N | the number of members |
-//! | T, g, R | the probe, gossip and reconnect intervals |
+//! | T, g | the probe and gossip intervals |
+//! | R | the reconnect interval. If a node lacks `heal_partitions`, also the `tcp_timeout` of a silent attempt before it |
 //! | P, P₀ | the push/pull period at this size, and its base interval |
 //! | B | the longest suspicion timeout, which applies without confirmations |
 //! | L | the transmit limit |
@@ -106,8 +107,12 @@ impl Limits {
             let useful = f64::from(side.max(2) - 1) / f64::from(component.max(2) - 1);
             ((ROUNDS_MAX * members as u64).div_ceil(side.into()), useful)
         });
-        let (push_pull, reconnect) =
+        let (push_pull, mut reconnect) =
             (push_pull_interval(base, members), nanos(config.reconnect_interval)?);
+        let waits = |name| !config.rules_of(name).heal_partitions;
+        if reconnect > 0 && scenario.members().iter().any(|it| waits(&it.name)) {
+            reconnect = reconnect.saturating_add(timeout);
+        }
         // One more round for the random start of the schedule.
         let rounds = quality.push_pull_rounds(members, useful) + 1;
         Some(Self {

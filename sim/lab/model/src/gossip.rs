@@ -64,6 +64,8 @@ pub(super) struct Queues {
     /// When something was last queued at the end of a call.
     busy_at: Option<Nanos>,
     round_by: Option<Nanos>,
+    /// Until this time the node may pay for eager rounds by skipping a tick.
+    pays_until: Nanos,
     /// A leave asks for a round at once.
     pub(super) is_urgent: bool,
 }
@@ -326,8 +328,8 @@ impl Queues {
     }
 }
 
-/// The late round and the repeats under loss need the mark on every member of SWIM's table.
-pub(super) fn may_prolong_gossip(table: &Table, step: &Step<'_>) -> bool {
+/// Eager rounds, the late round and the repeats under loss need the mark on every member of SWIM's table.
+pub(super) fn gossips_eagerly(table: &Table, step: &Step<'_>) -> bool {
     let has_mark = |it: &Row| it.state.is_none() || it.profile.vsn.delegate_min() == MARK;
     step.rules.eager_gossip && table.iter().all(has_mark)
 }
@@ -404,7 +406,7 @@ impl Process {
     }
 
     pub(super) fn begin_transmissions(&mut self, step: &Step<'_>) {
-        self.queues.may_be_late = may_prolong_gossip(&self.table, step);
+        self.queues.may_be_late = gossips_eagerly(&self.table, step);
         self.queues.limits = self.transmit_limits(step.config).map(|it| [it; 2]);
         self.queues.sees_loss[0] = self.sees_loss(step);
     }
@@ -433,12 +435,16 @@ impl Process {
             *limits = [limits[0].min(after), limits[1].max(after)];
         }
         self.queues.sees_loss[1] = self.sees_loss(step);
-        let may_prolong = may_prolong_gossip(&self.table, step);
+        let is_eager = gossips_eagerly(&self.table, step);
         ensure!(
             (self.own().profile.vsn.delegate_min() == MARK) == step.rules.eager_gossip,
             "has versions that do not say whether it has `eager_gossip`"
         );
-        self.queues.may_be_late |= may_prolong;
+        let stays_eager = self.queues.may_be_late && is_eager;
+        self.queues.may_be_late |= is_eager;
+        if self.queues.may_be_late {
+            self.queues.pays_until = step.now + 2 * duration_nanos(step.config.gossip_interval);
+        }
         self.doubt_overflow(step.config);
         let has_news = self.queues.entries.values().any(|it| it.is_new);
         let peers = self.table.count(Row::is_live).saturating_sub(1);
@@ -471,7 +477,7 @@ impl Process {
         self.queues.doubt_shares(step);
         self.check_round(packets, has_news, step)?;
         self.check_reachable_targets(packets, step)?;
-        (self.queues.limits, self.queues.may_be_late) = (after.map(|it| [it; 2]), may_prolong);
+        (self.queues.limits, self.queues.may_be_late) = (after.map(|it| [it; 2]), is_eager);
         self.queues.update_limits();
         // A probe in the same instant may have emptied the queue before the round.
         let is_old = |it: &Entry| !it.is_new && self.queues.is_sendable(it, step);
@@ -479,7 +485,7 @@ impl Process {
             self.queues.round_by.take_if(|at| *at <= step.now);
         }
         self.queues.compare(step)?;
-        self.plan_round(packets > 0, has_news, step);
+        self.plan_round(packets > 0, has_news, stays_eager, step);
         Ok(())
     }
 
@@ -528,7 +534,7 @@ impl Process {
         Ok(())
     }
 
-    fn plan_round(&mut self, has_gossiped: bool, has_news: bool, step: &Step<'_>) {
+    fn plan_round(&mut self, has_gossiped: bool, has_news: bool, is_eager: bool, step: &Step<'_>) {
         let (interval, now) = (duration_nanos(step.config.gossip_interval), step.now);
         let is_urgent = std::mem::take(&mut self.queues.is_urgent);
         let was_idle = self.queues.busy_at.is_none_or(|at| at.saturating_add(2 * interval) < now);
@@ -544,11 +550,11 @@ impl Process {
             && self.queues.entries.iter().any(is_due)
             && self.has_peers()
             && self.sure_targets(step) > 0;
-        let is_eager = step.rules.eager_gossip && has_news && was_idle && !step.has_answered_join;
-        let next = now + interval * if step.rules.eager_gossip { 2 } else { 1 };
+        let is_at_once = is_eager && has_news && was_idle && !step.has_answered_join;
+        let next = self.queues.pays_until.max(now + interval);
         self.queues.round_by = has_work.then(|| match self.queues.round_by {
             _ if has_gossiped => next,
-            _ if is_eager || is_urgent => now,
+            _ if is_at_once || is_urgent => now,
             planned => planned.unwrap_or(next),
         });
     }

@@ -4,7 +4,7 @@ use uwasa_core::time::duration_nanos;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_scenario::Nanos;
 
-use super::gossip::may_prolong_gossip;
+use super::gossip::gossips_eagerly;
 use super::process::Process;
 use super::step::Step;
 use super::table::Row;
@@ -54,7 +54,7 @@ impl Process {
             || (self.loss.burst..self.loss.relayed_ack).contains(&step.now)
             || self.reach.is_cut_off()
             || self.are_many_silent();
-        has_sign && !self.loss.is_congested(step) && may_prolong_gossip(&self.table, step)
+        has_sign && !self.loss.is_congested(step) && gossips_eagerly(&self.table, step)
     }
 
     pub(super) fn are_many_silent(&self) -> bool {

@@ -392,6 +392,7 @@ impl Process {
                 Ok(())
             }
             _ if !step.is_timeout => Ok(()),
+            Trace::Reconnecting { .. } if !step.rules.heal_partitions => self.begin_reconnect(step),
             Trace::ProbeIndirect { .. } => self.widen_probe(step),
             Trace::ProbeEnded { .. } => self.judge_probe(step),
             Trace::Edge { subject, cause: trace::Cause::SuspicionTimer, .. } => {
