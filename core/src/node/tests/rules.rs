@@ -220,23 +220,28 @@ fn beside(rules: StateRules) -> Wire {
     wire
 }
 
-/// Whether gossip about an event goes on after a second, which is when Serf runs the handler of a coalesced event.
-fn outlasts_a_handler(wire: &mut Wire) -> bool {
+/// Whether gossip about an event resumes after a silence of more than one gossip interval.
+fn has_late_round(wire: &mut Wire) -> bool {
+    let mut before = wire.datagrams;
     wire.send_event("e", 0, true);
-    wire.run(Duration::from_millis(950));
-    let before = wire.datagrams;
-    wire.run(seconds(3));
-    wire.datagrams > before
+    let (mut was_silent, mut resumes) = (false, false);
+    for _ in 0..16 {
+        wire.run(Duration::from_millis(250));
+        let is_silent = core::mem::replace(&mut before, wire.datagrams) == wire.datagrams;
+        resumes |= was_silent && !is_silent;
+        was_silent = is_silent;
+    }
+    resumes
 }
 
 #[test]
 fn there_is_no_late_round_while_an_agent_of_serf_is_a_member() {
     let mut wire = beside(StateRules::serf());
-    assert!(!outlasts_a_handler(&mut wire));
+    assert!(!has_late_round(&mut wire));
     assert_eq!(wire.reached(1), 12);
     wire.restart_with(11, StateRules::default(), 3);
     wire.run(seconds(10));
-    assert!(outlasts_a_handler(&mut wire), "the last agent of Serf is replaced");
+    assert!(has_late_round(&mut wire), "the last agent of Serf is replaced");
 }
 
 #[test]
