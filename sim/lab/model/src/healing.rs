@@ -57,11 +57,39 @@ pub(super) struct Healing {
     /// The attempts that it owes to failed members, and to reaped ones, and until when they are counted.
     owed: [f64; 2],
     counted_at: Nanos,
-    /// Without `heal_partitions`: the stream of the running attempt, and the earliest time of the next one.
-    reconnect: Option<StreamId>,
-    next_reconnect: Nanos,
+    pub(super) reconnects: Reconnects,
+}
+
+/// Without `heal_partitions`, a whole `reconnect_interval` passes between the end of one attempt and the next.
+#[derive(Default)]
+pub(super) struct Reconnects {
     /// The node has announced an attempt, and has not dialed yet.
-    dials_reconnect: bool,
+    is_announced: bool,
+    running: Option<StreamId>,
+    ended_at: Option<Nanos>,
+}
+
+impl Reconnects {
+    pub(super) fn begin(&mut self, step: &Step<'_>) -> Verdict {
+        let interval = duration_nanos(step.config.reconnect_interval);
+        let is_due = self.ended_at.is_none_or(|at| step.now >= at + interval);
+        ensure!(is_due, "reconnects before its interval has passed");
+        self.is_announced = true;
+        Ok(())
+    }
+
+    /// The dial that follows the trace of an attempt is that attempt.
+    pub(super) fn on_dial(&mut self, id: StreamId) {
+        if std::mem::take(&mut self.is_announced) {
+            self.running = Some(id);
+        }
+    }
+
+    pub(super) fn on_closed(&mut self, id: StreamId, now: Nanos) {
+        if self.running.take_if(|it| *it == id).is_some() {
+            self.ended_at = Some(now);
+        }
+    }
 }
 
 impl Healing {
@@ -296,35 +324,13 @@ impl Process {
         is_failed || is_reaped
     }
 
-    /// Under Serf's rule, a whole `reconnect_interval` passes between the end of one attempt and the next.
-    pub(super) fn begin_reconnect(&mut self, step: &Step<'_>) -> Verdict {
-        ensure!(
-            step.now >= self.healing.next_reconnect,
-            "reconnects before its interval has passed"
-        );
-        self.healing.dials_reconnect = true;
-        Ok(())
-    }
-
-    /// The dial that follows the trace of an attempt is that attempt.
-    pub(super) fn note_reconnect(&mut self, id: StreamId) {
-        if std::mem::take(&mut self.healing.dials_reconnect) {
-            self.healing.reconnect = Some(id);
-        }
-    }
-
-    pub(super) fn end_reconnect(&mut self, id: StreamId, step: &Step<'_>) {
-        if self.healing.reconnect.take_if(|it| *it == id).is_some() {
-            self.healing.next_reconnect = step.now + duration_nanos(step.config.reconnect_interval);
-            self.healing.counted_at = step.now;
-        }
-    }
-
     /// The attempts are random, so a node is wrong only once it is far behind. They are counted once per `reconnect_interval`.
     pub(super) fn check_attempts(&mut self, step: &Step<'_>) -> Verdict {
         let (interval, rules) = (duration_nanos(step.config.reconnect_interval), step.rules);
         let since = self.healing.counted_at.max(self.table.changed_at).max(self.late_at);
-        if interval == 0 || step.now < since + interval || self.healing.reconnect.is_some() {
+        let Reconnects { running, ended_at, .. } = self.healing.reconnects;
+        let since = since.max(ended_at.unwrap_or(0));
+        if interval == 0 || step.now < since + interval || running.is_some() {
             return Ok(());
         }
         self.healing.counted_at = step.now;

@@ -392,7 +392,9 @@ impl Process {
                 Ok(())
             }
             _ if !step.is_timeout => Ok(()),
-            Trace::Reconnecting { .. } if !step.rules.heal_partitions => self.begin_reconnect(step),
+            Trace::Reconnecting { .. } if !step.rules.heal_partitions => {
+                self.healing.reconnects.begin(step)
+            }
             Trace::ProbeIndirect { .. } => self.widen_probe(step),
             Trace::ProbeEnded { .. } => self.judge_probe(step),
             Trace::Edge { subject, cause: trace::Cause::SuspicionTimer, .. } => {

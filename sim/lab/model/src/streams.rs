@@ -182,7 +182,7 @@ impl Process {
         self.streams.renew(id, Role::Dialed, step);
         self.streams.active_at = step.now;
         self.fetch_refutation(to, step.now);
-        self.note_reconnect(id);
+        self.healing.reconnects.on_dial(id);
         if is_check || self.probes.tested.take().is_some() {
             return Ok(());
         }
@@ -213,7 +213,7 @@ impl Process {
     pub(super) fn on_closed(&mut self, id: StreamId, step: &mut Step<'_>) -> Verdict {
         self.streams.transfers.on_closed(id, step.now);
         self.streams.inbox.on_closed(id);
-        self.end_reconnect(id, step);
+        self.healing.reconnects.on_closed(id, step.now);
         let Some(stream) = self.streams.open.remove(&id).filter(|_| is_dialed(id)) else {
             return Ok(());
         };
