@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::fault::{Placed, in_turn, refuse_after_end};
 use super::field::{Field, Table};
+use super::picker::Picker;
 use super::problem::Problems;
 use super::work::EXIT_AFTER;
 use crate::{Fault, FaultKind, Nanos, NodeIndex, Work, WorkKind};
@@ -12,6 +13,7 @@ use crate::{Fault, FaultKind, Nanos, NodeIndex, Work, WorkKind};
 #[derive(Default)]
 pub(super) struct Arrivals {
     pub(super) boots: BTreeMap<NodeIndex, Nanos>,
+    departures: BTreeMap<NodeIndex, Nanos>,
     pub(super) crashes: Vec<Placed<Fault>>,
     pub(super) leaves: Vec<Placed<Work>>,
 }
@@ -54,29 +56,43 @@ impl Arrivals {
             None => vec![first; nodes.len()],
         };
         self.boots.extend(nodes.iter().copied().zip(times.iter().copied()));
-        let exits = [("leave", false), ("crash", true)];
-        let crashes = exit.map_or(Some(false), |it| it.word(&exits, problems))?;
+        let crashes = read_exit(exit, problems)?;
         let field = stay?;
         let stay = field.positive(problems)?;
         for (&node, boot) in nodes.iter().zip(times) {
-            let (at, nodes) = (boot.saturating_add(stay), vec![node]);
-            let (place, path) = (field.place(), field.path.clone());
-            match crashes {
-                _ if duration.is_some_and(|end| at >= end) => {}
-                true => {
-                    let value = Fault { at, until: None, kind: FaultKind::Crash { nodes } };
-                    self.crashes.push(Placed { place, path, value });
-                }
-                false => {
-                    let value = Work {
-                        at,
-                        kind: WorkKind::Leave { nodes, exit_after: EXIT_AFTER },
-                        is_flagged: false,
-                    };
-                    self.leaves.push(Placed { place, path, value });
-                }
+            let at = boot.saturating_add(stay);
+            if duration.is_none_or(|end| at < end) {
+                self.depart(node, at, crashes, &field);
             }
         }
         Some(())
     }
+
+    /// Lets a host crash or leave. Messages about that name `field`.
+    pub(super) fn depart(&mut self, node: NodeIndex, at: Nanos, crashes: bool, field: &Field<'_>) {
+        let (place, path, nodes) = (field.place(), field.path.clone(), vec![node]);
+        self.departures.insert(node, at);
+        if crashes {
+            let value = Fault { at, until: None, kind: FaultKind::Crash { nodes } };
+            self.crashes.push(Placed { place, path, value });
+        } else {
+            let kind = WorkKind::Leave { nodes, exit_after: EXIT_AFTER };
+            self.leaves.push(Placed { place, path, value: Work { at, kind, is_flagged: false } });
+        }
+    }
+
+    /// Tells the picker when each host is there.
+    pub(super) fn tell(&self, picker: &mut Picker) {
+        for (node, at) in &self.boots {
+            picker.note_boot(*node, *at);
+        }
+        for (node, at) in &self.departures {
+            picker.note_departure(&[*node], *at);
+        }
+    }
+}
+
+/// Reads `exit`, and returns whether hosts depart by a crash.
+pub(super) fn read_exit(exit: Option<Field<'_>>, problems: &mut Problems<'_>) -> Option<bool> {
+    exit.map_or(Some(false), |it| it.word(&[("leave", false), ("crash", true)], problems))
 }

@@ -66,8 +66,8 @@ impl Value {
 }
 
 /// Keys that have a short form: `--set nodes=100` changes `nodes.count` where the file has a table.
-const SHORT_FORMS: [(&str, &str); 3] =
-    [("nodes", "count"), ("start", "kind"), ("servers", "count")];
+const SHORT_FORMS: [(&str, &str); 4] =
+    [("nodes", "count"), ("start", "kind"), ("servers", "count"), ("churn", "rate")];
 
 /// Most steps of the key of a `--set`: more than any scenario has, few enough to be walked by recursion.
 const STEPS_MAX: usize = 16;
@@ -213,11 +213,15 @@ fn put(target: &mut Item, steps: &[Step<'_>], new: Item, place: Place) -> Result
             });
             let short = SHORT_FORMS.iter().find(|(long, _)| rest.is_empty() && long == key);
             let item = &mut entries[index].item;
-            if *key == "servers" && !rest.is_empty() && matches!(item.value, Value::Integer(_)) {
+            let inner = match (*key, &item.value) {
+                ("servers", Value::Integer(_)) => Some("count"),
+                ("churn", Value::String(_)) => Some("rate"),
+                _ => None,
+            };
+            if let Some(inner) = inner.filter(|_| !rest.is_empty()) {
                 // `--set servers.election=2s` on `servers = 3`.
-                let count =
-                    Entry { key: "count".into(), key_place: item.place, item: item.clone() };
-                item.value = Value::Table(vec![count]);
+                let entry = Entry { key: inner.into(), key_place: item.place, item: item.clone() };
+                item.value = Value::Table(vec![entry]);
             }
             match (short, &item.value, &new.value) {
                 (_, _, Value::Table(_) | Value::Array(_)) | (None, ..) => {

@@ -115,6 +115,7 @@ fn read_one(
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Fault>> {
     let at = read_at(&mut table, duration, problems);
+    let names = &names.at(at.unwrap_or(0));
     let ends = [table.field("for"), table.field("until")];
     let keys: Vec<_> = KEYS
         .iter()
@@ -147,6 +148,13 @@ fn read_one(
         (phases::read(&field, kind.as_ref().map(phases::Named::by).as_ref(), problems), field)
     });
     let fault = at.zip(kind).map(|(at, kind)| Fault { at, until, kind });
+    match fault.as_ref().map(|it| (it.at, &it.kind)) {
+        Some((at, FaultKind::Crash { nodes })) if !reboots => {
+            names.picker().note_down(nodes, Some(at))
+        }
+        Some((_, FaultKind::Restart { nodes, .. })) => names.picker().note_down(nodes, None),
+        _ => {}
+    }
     let rolling = every.map(|every| process::rolling(fault.clone(), &every, duration, problems));
     // These two are read with the servers.
     table.field("when").and_then(|_| table.field("delay"));
@@ -165,7 +173,8 @@ fn read_one(
     Some(if reboots { process::with_reboots(all, after_boot?, duration?) } else { all })
 }
 
-const HINTS: [(&str, &str); 10] = [
+const HINTS: [(&str, &str); 11] = [
+    ("churn", "write churn = \"10%/m\" at the top of the file"),
     ("cycle", "this fault is instantaneous"),
     ("stuck", "it is for `block`"),
     ("keep_state", "it is for `restart`, `move`, `rekey`, and a `crash` that ends"),

@@ -9,7 +9,9 @@
     reason = "an internal crate, whose items are public only for the other crates of the workspace"
 )]
 
+mod amount;
 mod arrivals;
+mod churn;
 mod command;
 pub mod config_files;
 mod document;
@@ -29,7 +31,9 @@ mod nodes;
 mod objective;
 mod parse;
 mod peers;
+mod picker;
 mod problem;
+mod regions;
 mod retired;
 mod sampling;
 mod scenario;

@@ -2,8 +2,8 @@
 
 use super::field::{Field, Table};
 use super::latency;
-use super::nodes::region_index;
 use super::problem::Problems;
+use super::regions::region_index;
 use crate::{Latency, Link, Network};
 
 /// Delay of a link unless the file says otherwise: half a millisecond, as in one data centre.

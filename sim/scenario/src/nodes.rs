@@ -1,9 +1,9 @@
-//! Nodes and regions: who there is, under which address, and where.
+//! Nodes: who there is, under which address, and where.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use uwasa_core::collections::Order as _;
+use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_core::tags::Tags;
 
 use super::arrivals::{self, Arrivals};
@@ -11,8 +11,9 @@ use super::document::Value;
 use super::fault::refuse_after_end;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
+use super::regions::{self, region_index};
 use super::select::Names;
-use super::{peers, script, servers, tags};
+use super::{churn, peers, script, servers, tags};
 use crate::{Claim, Claimed, Nanos, NodeIndex, NodeSpec};
 
 /// Most nodes of one scenario.
@@ -22,8 +23,6 @@ const PORT_DEFAULT: u16 = 7_946;
 const NAME_DEFAULT: &str = "host{n}";
 const ADDR_DEFAULT: IpAddr = IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1));
 const NAME_BYTES_MAX: usize = 128;
-/// Most regions: the network keeps a link for every ordered pair.
-const REGIONS_MAX: usize = 64;
 
 /// Nodes as read, with the names of the regions.
 pub(super) struct Nodes {
@@ -44,7 +43,7 @@ pub(super) struct Taker {
     pub(super) path: String,
 }
 
-/// Reads `nodes`, `[[node]]` and `regions`.
+/// Reads `nodes`, `[[node]]`, `regions` and `churn`.
 pub(super) fn read(
     root: &mut Table<'_>,
     duration: Option<Nanos>,
@@ -55,20 +54,54 @@ pub(super) fn read(
     let specs = field.as_ref().and_then(|field| generate(field, problems));
     let complete = specs.is_some();
     let mut specs = specs.unwrap_or_default();
-    let names = Names::new(&specs, complete);
     let regions_field = root.field("regions");
-    let regions = regions(regions_field.clone(), &mut specs, &names, problems);
+    let all = Names::new(&specs, complete, [0, 0]).at(0);
+    let regions = regions::read(regions_field.clone(), &mut specs, &all, problems);
     let blocks = root.field("node").and_then(|field| field.list("[[node]] blocks", problems));
     let assigned = regions_field.iter().any(|field| has_key(field, "nodes"))
         || blocks.iter().flatten().any(|field| has_key(field, "region"));
     if !assigned {
-        spread(&mut specs, regions.len(), servers::server_hosts(root));
+        let [count, spare] = servers::server_hosts(root);
+        regions::spread(&mut specs, regions.len(), count.saturating_add(spare));
     }
+    let names = names_of(root, &specs, complete, &[], &Arrivals::default());
     let around = Around { names: &names, regions: &regions, duration };
+    let (claims, mut like_serf, mut arrivals) =
+        read_blocks(&blocks.unwrap_or_default(), &mut specs, script, &around, problems);
+    let named = if regions_field.is_some() { &regions[..] } else { &[] };
+    let replaced = root.field(churn::KEY).filter(|_| complete).and_then(|field| {
+        let names = names_of(root, &specs, complete, named, &arrivals);
+        let room = usize::try_from(NODES_MAX).ok()?.saturating_sub(specs.len());
+        let new = churn::read(&field, &names, (duration, room), &mut arrivals, problems)?;
+        add_replacements(&field, &new, &mut specs, &mut like_serf, problems)
+    });
+    let takers = add_claims(&mut specs, claims);
+    if let Some(field) = field {
+        check_unique(&field, &specs, problems);
+        regions::check(&field, &specs, &regions, problems);
+    }
+    let mut names = names_of(root, &specs, complete, named, &arrivals);
+    names.set_replaced(replaced.unwrap_or_default());
+    Nodes { specs, names, regions, takers, like_serf, arrivals }
+}
+
+/// Applies the `[[node]]` blocks. Returns the hosts that they add, the names of those with Serf's rules, and the arrivals.
+fn read_blocks(
+    blocks: &[Field<'_>],
+    specs: &mut [NodeSpec],
+    script: &mut script::Draft,
+    around: &Around<'_>,
+    problems: &mut Problems<'_>,
+) -> (Vec<(NodeSpec, Place, String)>, Vec<String>, Arrivals) {
+    let names = around.names;
+    // A node can be in only one block, so a count passes over those that other blocks name.
+    for item in blocks.iter().flat_map(|it| [it.item.get("name"), it.item.get("nodes")]).flatten() {
+        names.note_names_in(item);
+    }
     let mut seen = BTreeSet::new();
     let (mut claims, mut like_serf, mut arrivals) = (Vec::new(), Vec::new(), Arrivals::default());
-    for field in blocks.unwrap_or_default() {
-        match block(&field, &mut specs, &mut arrivals, script, &around, problems) {
+    for field in blocks {
+        match block(field, specs, &mut arrivals, script, around, problems) {
             Some((Block::Nodes(nodes), serf_rules)) => {
                 let ruled = nodes.iter().filter(|_| serf_rules);
                 like_serf.extend(ruled.map(|node| names.name(*node).to_owned()));
@@ -89,16 +122,49 @@ pub(super) fn read(
             None => {}
         }
     }
-    let takers = add_claims(&mut specs, claims);
-    if let Some(field) = field {
-        check_unique(&field, &specs, problems);
-        check_regions(&field, &specs, &regions, problems);
+    (claims, like_serf, arrivals)
+}
+
+/// The names of the nodes that are known so far, with all that a count needs to choose among them.
+fn names_of(
+    root: &mut Table<'_>,
+    specs: &[NodeSpec],
+    complete: bool,
+    regions: &[String],
+    arrivals: &Arrivals,
+) -> Names {
+    let mut names = Names::new(specs, complete, servers::server_hosts(root));
+    names.add_regions(regions, specs);
+    for field in ["start", "fault", "work"].into_iter().filter_map(|key| root.field(key)) {
+        names.note_names_in(field.item);
     }
-    let mut names = Names::new(&specs, complete);
-    if regions_field.is_some() {
-        names.add_regions(&regions, &specs);
+    arrivals.tell(&mut names.picker());
+    names
+}
+
+/// Appends the hosts that churn adds, each like its original but for name and address. Returns these originals.
+fn add_replacements(
+    field: &Field<'_>,
+    replacements: &[churn::Replacement],
+    specs: &mut Vec<NodeSpec>,
+    like_serf: &mut Vec<String>,
+    problems: &mut Problems<'_>,
+) -> Option<Vec<NodeIndex>> {
+    let highest = specs.iter().map(|spec| spec.addr.ip()).max()?;
+    let ruled: BTreeSet<String> = like_serf.iter().cloned().collect_tree();
+    for (number, it) in (1..).zip(replacements) {
+        let original = &specs[it.original as usize];
+        let name = format!("{}-{}", original.name, it.generation);
+        let ip = nth_address(highest, number);
+        if ip.is_none() || name.len() > NAME_BYTES_MAX {
+            let remedy = "give the nodes shorter names or lower addresses";
+            field.refuse(format!("finds no name and address for a new host: {remedy}"), problems);
+        }
+        like_serf.extend(ruled.contains(&original.name).then(|| name.clone()));
+        let addr = SocketAddr::new(ip.unwrap_or(highest), original.addr.port());
+        specs.push(NodeSpec { name, addr, advertise: addr, ..original.clone() });
     }
-    Nodes { specs, names, regions, takers, like_serf, arrivals }
+    Some(replacements.iter().map(|it| it.original).collect())
 }
 
 /// Whether a table, or one of the tables in a list, has this key.
@@ -106,20 +172,6 @@ fn has_key(field: &Field<'_>, key: &str) -> bool {
     let has = |value: &Value| matches!(value, Value::Table(entries) if entries.iter().any(|entry| entry.key == key));
     let value = &field.item.value;
     has(value) || matches!(value, Value::Array(items) if items.iter().any(|item| has(&item.value)))
-}
-
-/// Divides the nodes among the regions, in their order and as evenly as can be: nobody has said who lives where. The
-/// first `servers` nodes go to the regions in turn.
-fn spread(specs: &mut [NodeSpec], regions: usize, servers: usize) {
-    let mut free = vec![0_usize; regions];
-    (0..specs.len()).for_each(|index| free[index * regions / specs.len()] += 1);
-    for (index, spec) in specs.iter_mut().enumerate() {
-        let first = if index < servers { index } else { 0 };
-        let mut turn = (first..first + regions).map(|region| region % regions);
-        let region = turn.find(|region| free[*region] > 0).unwrap_or(0);
-        free[region] -= 1;
-        spec.region = u16::try_from(region).unwrap_or(u16::MAX);
-    }
 }
 
 /// What [[node]] blocks are checked against.
@@ -379,7 +431,7 @@ fn block(
     let nodes = if let Some(group) = table.field("nodes") {
         let hint = "it is for a block about one node, with `name`";
         table.finish(&["name", "addr", "advertise"].map(|key| (key, hint)), problems);
-        around.names.select(&group, problems)?
+        around.names.at(0).select(&group, problems)?
     } else {
         let node = one_node(&mut table, specs, around.names, problems);
         table.finish(&[("boot", "write at = \"20s\"")], problems);
@@ -471,84 +523,6 @@ fn claim(
     Some(NodeSpec { name: name?, addr, advertise, region: 0, tags: Tags::new(), claim })
 }
 
-/// `["eu", "us"]`, or tables that also say who lives there.
-fn regions(
-    field: Option<Field<'_>>,
-    specs: &mut [NodeSpec],
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Vec<String> {
-    let Some(field) = field else { return vec!["default".into()] };
-    let mut regions = Vec::new();
-    let mut fields = field.list("a list such as [\"eu\", \"us\"]", problems).unwrap_or_default();
-    if fields.len() > REGIONS_MAX {
-        field.refuse(
-            format!("has {} regions: at most {REGIONS_MAX} are possible", fields.len()),
-            problems,
-        );
-        fields.truncate(REGIONS_MAX);
-    }
-    for one in fields {
-        let index = u16::try_from(regions.len()).unwrap_or(u16::MAX);
-        let name = if let Value::String(text) = &one.item.value {
-            Some(text.clone())
-        } else {
-            region_table(&one, index, specs, names, problems)
-        };
-        let Some(name) = name else { continue };
-        one.refuse_controls(&name, problems);
-        if regions.contains(&name) {
-            one.refuse(format!("region \"{name}\" is defined twice"), problems);
-        } else {
-            regions.push(name);
-        }
-    }
-    if regions.is_empty() {
-        field.refuse("names no region: leave it out for a single one", problems);
-        regions.push("default".into());
-    }
-    regions
-}
-
-fn region_table(
-    field: &Field<'_>,
-    index: u16,
-    specs: &mut [NodeSpec],
-    names: &Names,
-    problems: &mut Problems<'_>,
-) -> Option<String> {
-    let wanted = "a name or a table such as { name = \"eu\", nodes = [\"host1..host9\"] }";
-    let mut table = field.table(wanted, problems)?;
-    let name = table
-        .required("name", "name = \"eu\"", problems)
-        .and_then(|field| field.string("a name", problems));
-    let nodes = table.field("nodes").and_then(|field| names.select(&field, problems));
-    table.finish(&[], problems);
-    for node in nodes.unwrap_or_default() {
-        if let Some(spec) = specs.get_mut(node as usize) {
-            spec.region = index;
-        }
-    }
-    name.map(Into::into)
-}
-
-/// Index of a region by its name.
-pub(super) fn region_index(
-    field: &Field<'_>,
-    regions: &[String],
-    problems: &mut Problems<'_>,
-) -> Option<u16> {
-    let text = field.string("the name of a region", problems)?;
-    let found = regions.iter().position(|name| name == text);
-    if found.is_none() {
-        field.refuse(
-            format!("unknown region \"{text}\": the scenario has {}", regions.join(", ")),
-            problems,
-        );
-    }
-    found.and_then(|index| u16::try_from(index).ok())
-}
-
 fn check_unique(field: &Field<'_>, specs: &[NodeSpec], problems: &mut Problems<'_>) {
     let mut by_name: Vec<&str> = specs.iter().map(|spec| spec.name.as_str()).collect();
     by_name.order();
@@ -568,23 +542,5 @@ fn check_unique(field: &Field<'_>, specs: &[NodeSpec], problems: &mut Problems<'
             ),
             problems,
         );
-    }
-}
-
-fn check_regions(
-    field: &Field<'_>,
-    specs: &[NodeSpec],
-    regions: &[String],
-    problems: &mut Problems<'_>,
-) {
-    for (index, name) in regions.iter().enumerate() {
-        if !specs.is_empty() && !specs.iter().any(|spec| usize::from(spec.region) == index) {
-            field.refuse(
-                format!(
-                    "no node is in region \"{name}\": write regions = [{{ name = \"{name}\", nodes = [\"host1..host9\"] }}]"
-                ),
-                problems,
-            );
-        }
     }
 }

@@ -12,7 +12,9 @@ use super::federation::{self, Part};
 use super::field::{Field, Table};
 use super::invariants::{Feature, INVARIANTS};
 use super::problem::{Problems, ScenarioErrors};
-use super::{expect, hash, lives, network, nodes, script, servers, settings, start, tags, work};
+use super::{
+    churn, expect, hash, lives, network, nodes, script, servers, settings, start, tags, work,
+};
 use crate::{Nanos, NodeSpec, Scenario, Servers, Source, Spec, Start, Work, WorkKind};
 
 /// Most seeds of one run.
@@ -123,7 +125,7 @@ fn build(
     let network = network::read(&mut table, &regions, problems);
     let start = start::read(&mut table, duration, &names, &mut script, problems);
     let hosts = (&names, settings.on_disk());
-    let faults = fault::read(&mut table, duration, hosts, arrivals.crashes, chance, problems);
+    let mut faults = fault::read(&mut table, duration, hosts, arrivals.crashes, chance, problems);
     let drawn = (&faults[..], chance);
     let servers = servers::read(&mut table, duration, &names, &specs, drawn, federation, problems);
     settings.keep_snapshots(&faults, problems);
@@ -131,6 +133,7 @@ fn build(
     settings.check_names(&specs, problems);
     let around = work::Around { duration, names: &names, specs: &specs, config: &settings.config };
     let mut workload = work::read(&mut table, &around, arrivals.leaves, problems);
+    churn::skip_hosts_that_are_down(&mut faults, &mut workload, &names);
     announce_releases(servers.as_ref(), &mut specs, &mut workload);
     settings.coalesce_events(&workload, servers.is_some(), problems);
     let script = script.finish(servers.is_some(), problems);
@@ -293,9 +296,9 @@ fn series_bucket(
 }
 
 /// Whether every block under `key` could be read. One block may stand for many faults or pieces of work, and so may the
-/// `for` of a `[[node]]` block.
+/// `for` of a `[[node]]` block and `churn`.
 fn all_read<T>(root: &Item, key: &str, read: &[Placed<T>]) -> bool {
-    let paths = read.iter().map(|one| one.path.as_str()).filter(|path| !path.ends_with(".for"));
+    let paths = read.iter().map(|one| one.path.as_str()).filter(|path| path.ends_with(']'));
     let paths: BTreeSet<&str> = paths.collect_tree();
     paths.len() == blocks(root, key)
 }

@@ -1,35 +1,56 @@
-//! Node selectors: `"host3"`, `"host3..host7"`, `"*"`, the name of a region, and lists of them.
+//! Node selectors: `"host3"`, `"host3..host7"`, `"*"`, the name of a region, a count or a share, and lists of them.
 
+use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
 
 use uwasa_core::collections::CollectTree as _;
 
-use super::document::Value;
+use super::amount::Amount;
+use super::document::{Item, Value};
 use super::field::Field;
+use super::picker::Picker;
 use super::problem::{Problems, closest};
-use crate::{Claimed, NodeIndex, NodeSpec, Role};
+use crate::{Claimed, Nanos, NodeIndex, NodeSpec, Role};
 
-/// Names of all nodes, for looking them up.
+/// Names of all nodes, for looking them up. Clones are cheap, and share the picker.
 #[derive(Clone)]
 pub(super) struct Names {
-    names: Vec<String>,
-    index: BTreeMap<String, NodeIndex>,
+    names: Rc<[String]>,
+    index: Rc<BTreeMap<String, NodeIndex>>,
     /// How many are members; those after them claim a name or an address of theirs.
     members: u32,
     /// Those that take over an address.
     strangers: Vec<NodeIndex>,
     /// The members in each region that has a name.
-    regions: Vec<(String, Vec<NodeIndex>)>,
+    regions: Rc<[(String, Vec<NodeIndex>)]>,
+    /// For each host that churn adds, the one whose place it takes. These hosts are the last members.
+    replaced: Rc<[NodeIndex]>,
+    picker: Rc<RefCell<Picker>>,
+    /// `None` where hosts must be named, as in an expectation.
+    scope: Option<Scope>,
     /// Whether the node list itself could be read. If not, unknown names are not reported: they would only repeat it.
     complete: bool,
     /// Whether selectors may name roles, which become placeholders.
     roles: bool,
 }
 
+/// What a count or a share chooses from.
+#[derive(Clone)]
+struct Scope {
+    at: Nanos,
+    is_restart: bool,
+    /// `None`: all members.
+    pool: Option<Rc<[NodeIndex]>>,
+}
+
 impl Names {
-    pub(super) fn new(nodes: &[NodeSpec], complete: bool) -> Self {
-        let names: Vec<String> = nodes.iter().map(|node| node.name.clone()).collect();
-        let index = (0..).zip(&names).map(|(index, name)| (name.clone(), index)).collect_tree();
+    /// `servers` is the number of servers, and that of the spare hosts after them.
+    pub(super) fn new(nodes: &[NodeSpec], complete: bool, servers: [usize; 2]) -> Self {
+        let names: Rc<[String]> = nodes.iter().map(|node| node.name.clone()).collect();
+        let index =
+            (0..).zip(names.iter()).map(|(index, name)| (name.clone(), index)).collect_tree();
         let members = nodes.partition_point(|node| node.claim.is_none());
         let strangers = (0..)
             .zip(nodes)
@@ -38,9 +59,12 @@ impl Names {
             .collect();
         Self {
             names,
-            index,
+            index: Rc::new(index),
             strangers,
-            regions: Vec::new(),
+            regions: Rc::default(),
+            replaced: Rc::default(),
+            picker: Rc::new(RefCell::new(Picker::new(members, servers))),
+            scope: None,
             members: u32::try_from(members).unwrap_or(u32::MAX),
             complete,
             roles: false,
@@ -50,6 +74,60 @@ impl Names {
     /// The same names, and also the roles. A node or region of the same name takes precedence.
     pub(super) fn with_roles(&self) -> Self {
         Self { roles: true, ..self.clone() }
+    }
+
+    /// The same names, and also counts and shares of the members that run at this time.
+    pub(super) fn at(&self, at: Nanos) -> Self {
+        Self { scope: Some(Scope { at, is_restart: false, pool: None }), ..self.clone() }
+    }
+
+    /// The same, but counts and shares begin with the hosts that are down.
+    pub(super) fn restarting(&self) -> Self {
+        Self {
+            scope: self.scope.clone().map(|it| Scope { is_restart: true, ..it }),
+            ..self.clone()
+        }
+    }
+
+    /// The same, but counts and shares are of these hosts, such as the servers.
+    pub(super) fn among(&self, hosts: impl IntoIterator<Item = NodeIndex>) -> Self {
+        let pool = Some(hosts.into_iter().collect());
+        Self { scope: self.scope.clone().map(|it| Scope { pool, ..it }), ..self.clone() }
+    }
+
+    pub(super) fn picker(&self) -> RefMut<'_, Picker> {
+        self.picker.borrow_mut()
+    }
+
+    /// Tells the picker of every name and range in this part of the file.
+    pub(super) fn note_names_in(&self, item: &Item) {
+        match &item.value {
+            Value::String(text) if self.is_known(text) || text.contains("..") => {
+                let nodes = self.named(text).unwrap_or_default();
+                self.picker().note_named(&nodes);
+            }
+            Value::Array(items) => items.iter().for_each(|it| self.note_names_in(it)),
+            Value::Table(entries) => entries.iter().for_each(|it| self.note_names_in(&it.item)),
+            Value::String(_)
+            | Value::Integer(_)
+            | Value::Float(_)
+            | Value::Bool(_)
+            | Value::Other(_) => {}
+        }
+    }
+
+    pub(super) fn set_replaced(&mut self, originals: Vec<NodeIndex>) {
+        self.replaced = originals.into();
+    }
+
+    /// The members without those that churn adds.
+    pub(super) fn originals(&self) -> Range<NodeIndex> {
+        0..self.members - u32::try_from(self.replaced.len()).unwrap_or(self.members)
+    }
+
+    /// Each host that churn adds, with the original whose place it takes.
+    pub(super) fn replacements(&self) -> impl Iterator<Item = (NodeIndex, NodeIndex)> {
+        (self.originals().end..).zip(self.replaced.iter().copied())
     }
 
     /// Regions can be named in place of the members that live there.
@@ -71,7 +149,7 @@ impl Names {
     }
 
     /// The nodes that have a name of their own.
-    pub(super) fn members(&self) -> impl Iterator<Item = NodeIndex> + use<> {
+    pub(super) fn members(&self) -> Range<NodeIndex> {
         0..self.members
     }
 
@@ -84,6 +162,11 @@ impl Names {
     /// Whether a node is called so.
     pub(super) fn is_known(&self, name: &str) -> bool {
         self.index.contains_key(name)
+    }
+
+    /// Whether a node or a region is called so. Such a name is no count, even if it looks like one.
+    pub(super) fn is_taken(&self, name: &str) -> bool {
+        self.is_known(name) || self.regions.iter().any(|it| it.0 == name)
     }
 
     /// A single node by name.
@@ -158,17 +241,17 @@ impl Names {
         problems: &mut Problems<'_>,
     ) -> Option<Vec<NodeIndex>> {
         const WANTED: &str = "a list of nodes such as [\"host1\", \"host3..host7\"]";
-        let fields = if let Value::String(_) = &field.item.value {
-            vec![field.clone()]
-        } else {
-            field.list(WANTED, problems)?
-        };
+        let fields =
+            if let Value::String(_) | Value::Integer(_) | Value::Float(_) = &field.item.value {
+                vec![field.clone()]
+            } else {
+                field.list(WANTED, problems)?
+            };
         let mut chosen = Vec::new();
         let mut taken = vec![false; self.names.len()];
         let mut whole = true;
         for one in &fields {
-            let text = one.string("a node such as \"host1\" or \"host3..host7\"", problems);
-            match text.map(|text| self.selector(text)) {
+            match self.selector(one, one.path == field.path, problems) {
                 Some(Ok(nodes)) => {
                     for node in nodes {
                         let is_new = match taken.get_mut(node as usize) {
@@ -197,7 +280,39 @@ impl Names {
         whole.then_some(chosen)
     }
 
-    fn selector(&self, text: &str) -> Result<Vec<NodeIndex>, String> {
+    /// One selector. Only one that `is_alone` may be a bare number, because `[3, 5]` looks like the numbers of two hosts.
+    fn selector(
+        &self,
+        field: &Field<'_>,
+        is_alone: bool,
+        problems: &mut Problems<'_>,
+    ) -> Option<Result<Vec<NodeIndex>, String>> {
+        let is_number = is_alone && field.item.text().is_none();
+        if let Some(amount) = Amount::of_value(&field.item.value).filter(|_| is_number) {
+            return Some(amount.and_then(|it| self.pick(it, None)));
+        }
+        let text = field.string("a node such as \"host1\" or \"host3..host7\"", problems)?;
+        let (amount, pool) = text.split_once(" of ").map_or((text, None), |it| (it.0, Some(it.1)));
+        Some(match (self.named(text), Amount::parse(amount)) {
+            (Err(_), Some(amount)) => amount.and_then(|it| self.pick(it, pool)),
+            (named, _) => named,
+        })
+    }
+
+    /// So many of the hosts that the selector `pool` names.
+    fn pick(&self, amount: Amount, pool: Option<&str>) -> Result<Vec<NodeIndex>, String> {
+        let Some(scope) = &self.scope else {
+            return Err("takes no count or share: name the hosts, as in \"host3..host7\"".into());
+        };
+        let mut hosts = self.named(pool.map_or("*", str::trim))?;
+        if hosts.iter().any(|node| Role::of(*node).is_some()) {
+            return Err("cannot choose from a role: name a region or a range after \"of\"".into());
+        }
+        hosts.retain(|node| scope.pool.as_ref().is_none_or(|it| it.contains(node)));
+        self.picker().pick(amount, hosts, scope.at, scope.is_restart)
+    }
+
+    fn named(&self, text: &str) -> Result<Vec<NodeIndex>, String> {
         if let Some(node) = self.index.get(text) {
             return Ok(vec![*node]);
         }
@@ -230,7 +345,7 @@ impl Names {
     }
 
     fn unknown(&self, name: &str) -> String {
-        let all = match self.names.as_slice() {
+        let all = match &*self.names {
             [] => "no nodes".into(),
             few if few.len() <= 4 => few.join(", "),
             [first, .., last] => format!("{first} to {last}"),

@@ -141,6 +141,8 @@ fn cold(
 
 /// Boot instants spread evenly over `span`, the first at zero.
 fn boots(span: Nanos, names: &Names) -> Vec<Nanos> {
-    let count = names.members().count() as u64;
-    (0..count).map(|index| span.saturating_mul(index) / count.max(1)).collect()
+    // The hosts that churn adds have boot times of their own.
+    let count = names.originals().len() as u64;
+    let boot = |node| span.saturating_mul(u64::from(node) % count.max(1)) / count.max(1);
+    names.members().map(boot).collect()
 }

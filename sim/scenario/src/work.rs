@@ -98,6 +98,7 @@ fn read_one(
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Work>> {
     let at = read_at(&mut table, around.duration, problems);
+    let around = &Around { names: &around.names.at(at.unwrap_or(0)), ..*around };
     let every = table.field("every");
     let count = table.field("count");
     let times = count.as_ref().map_or(Some(1), |field| repeat::times(field, problems));
@@ -112,6 +113,7 @@ fn read_one(
         }
         Some(("leave", field)) => {
             let nodes = around.names.select(&field, problems);
+            around.names.picker().note_down(nodes.as_deref().unwrap_or_default(), at);
             let exit_after = match table.field("exit_after") {
                 Some(field) => field.duration(problems),
                 None => Some(EXIT_AFTER),

@@ -1,12 +1,15 @@
 //! Cuts of the network: `partition` and `cut`.
 
-use uwasa_core::collections::Order as _;
+use std::collections::BTreeSet;
 
+use uwasa_core::collections::{CollectTree as _, Order as _};
+
+use super::super::amount::Amount;
 use super::super::document::Value;
 use super::super::field::{Field, Table};
 use super::super::problem::Problems;
 use super::super::select::Names;
-use super::super::units::{PPM, parse_share};
+use super::super::units::PPM;
 use super::Block;
 use crate::{FaultKind, NodeIndex};
 
@@ -41,7 +44,7 @@ pub(super) fn partition(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Op
     let one_way = table.field("one_way");
     let one_way_on = one_way.as_ref().and_then(|field| field.boolean(problems)).unwrap_or(false);
     if !matches!(field.item.value, Value::Table(_)) {
-        let groups = groups(field, names, problems)?;
+        let groups = with_replacements(groups(field, names, problems)?, names);
         return Some(FaultKind::Partition { groups, one_way: one_way_on });
     }
     let mut table = field.table("sides, { ring = 2 } or { bridge = [\"host1\"] }", problems)?;
@@ -73,13 +76,13 @@ pub(super) fn partition(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Op
         (_, bridge) => {
             let bridge_nodes = names.select_members(&bridge, problems)?;
             let others: Vec<NodeIndex> =
-                names.members().filter(|node| !bridge_nodes.contains(node)).collect();
+                names.originals().filter(|node| !bridge_nodes.contains(node)).collect();
             if others.len() < 2 {
                 bridge.refuse("leaves too few nodes for two halves: name fewer nodes", problems);
                 return None;
             }
             let (first, second) = others.split_at(others.len().div_ceil(2));
-            let groups = vec![first.to_vec(), second.to_vec()];
+            let groups = with_replacements(vec![first.to_vec(), second.to_vec()], names);
             Some(FaultKind::Partition { groups, one_way: one_way_on })
         }
     }
@@ -117,13 +120,13 @@ fn transport(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Trans
     )
 }
 
-/// `[["host1"], ["host2..host9"]]`, or shares of the node list such as `[0.3, 0.7]`.
+/// `[["host1"], ["host2..host9"]]`, or sizes such as `[0.3, 0.7]`.
 fn groups(
     field: &Field<'_>,
     names: &Names,
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Vec<NodeIndex>>> {
-    if let Value::String(_) = field.item.value {
+    if let Value::String(_) | Value::Integer(_) | Value::Float(_) = field.item.value {
         return one_side(field, names, problems);
     }
     let wanted =
@@ -136,12 +139,16 @@ fn groups(
         );
         return None;
     }
-    let numbers = sides
-        .iter()
-        .filter(|side| matches!(side.item.value, Value::Float(_) | Value::Integer(_)))
-        .count();
-    if numbers == sides.len() {
-        return shares(field, &sides, names, problems);
+    let size = |side: &Field<'_>| {
+        let is_name = side.item.text().is_some_and(|it| names.is_taken(it));
+        Amount::of_value(&side.item.value).filter(|_| !is_name)
+    };
+    if let Some(sizes) = sides.iter().map(size).collect::<Option<Vec<_>>>() {
+        let read = |(size, side): (Result<_, String>, &Field<'_>)| {
+            size.map_err(|it| side.refuse(it, problems)).ok()
+        };
+        let sizes = sizes.into_iter().zip(&sides).map(read).collect::<Option<Vec<_>>>()?;
+        return sized(field, &sizes, names, problems);
     }
     let groups: Vec<Option<Vec<NodeIndex>>> =
         sides.iter().map(|side| names.select(side, problems)).collect();
@@ -158,7 +165,7 @@ fn groups(
     Some(groups)
 }
 
-/// `"host3"`, `"host1..host9"` or the name of a region: these against all others.
+/// `"host3"`, `"host1..host9"`, `"10%"` or the name of a region: these against all others.
 fn one_side(
     field: &Field<'_>,
     names: &Names,
@@ -173,41 +180,65 @@ fn one_side(
     Some(vec![side, others])
 }
 
-/// Cuts the node list, in its own order, at the given shares.
-fn shares(
+/// Cuts the node list, in its own order, into sides of these sizes.
+fn sized(
     field: &Field<'_>,
-    sides: &[Field<'_>],
+    sizes: &[Amount],
     names: &Names,
     problems: &mut Problems<'_>,
 ) -> Option<Vec<Vec<NodeIndex>>> {
-    let mut shares = Vec::new();
-    for side in sides {
-        let share = if let Value::Float(value) = side.item.value {
-            parse_share(value).map_err(|error| side.refuse(error, problems)).ok()?
-        } else {
-            side.share(problems)?
+    let (nodes, ppm) = (Vec::from_iter(names.originals()), u64::from(PPM));
+    let all = nodes.len() as u64;
+    // The ends are rounded, and not the sizes, so that shares that add up to 1 leave no node out.
+    let mut ends = vec![0_u64];
+    for size in sizes {
+        let millionths = match *size {
+            Amount::Count(count) => count.saturating_mul(ppm),
+            Amount::Share(share) => all * u64::from(share),
         };
-        shares.push(u64::from(share));
+        ends.push(ends[ends.len() - 1].saturating_add(millionths));
     }
-    let whole: u64 = shares.iter().sum();
-    if whole > u64::from(PPM) {
-        field.refuse("the shares add up to more than 1", problems);
+    if nodes.is_empty() {
         return None;
     }
-    let nodes: Vec<NodeIndex> = names.members().collect();
-    let cut = |share: u64| {
-        let position = (nodes.len() as u64 * share + u64::from(PPM) / 2) / u64::from(PPM);
-        usize::try_from(position).unwrap_or(nodes.len())
-    };
-    let mut groups = Vec::new();
-    let mut before = 0;
-    for share in shares {
-        groups.push(nodes[cut(before)..cut(before + share)].to_vec());
-        before += share;
+    if ends.iter().any(|end| *end > all * ppm) {
+        let has_counts = sizes.iter().any(|it| matches!(it, Amount::Count(_)));
+        let wrong = if has_counts {
+            format!("the sides add up to more than the {all} nodes")
+        } else {
+            "the shares add up to more than 1".into()
+        };
+        field.refuse(wrong, problems);
+        return None;
     }
-    if groups.iter().any(Vec::is_empty) && !nodes.is_empty() {
+    let cut = |end: u64| usize::try_from((end + ppm / 2) / ppm).unwrap_or(nodes.len());
+    let groups = Vec::from_iter(ends.windows(2).map(|it| nodes[cut(it[0])..cut(it[1])].to_vec()));
+    if groups.iter().any(Vec::is_empty) {
         field.refuse("one of the sides has no node: give it a larger share", problems);
         return None;
     }
     Some(groups)
+}
+
+/// Puts each host that churn adds on the side of the host whose place it takes.
+fn with_replacements(mut groups: Vec<Vec<NodeIndex>>, names: &Names) -> Vec<Vec<NodeIndex>> {
+    let (originals, members) = (names.originals(), names.members());
+    if originals == members {
+        return groups;
+    }
+    for group in &mut groups {
+        let mut side: BTreeSet<NodeIndex> = group.iter().copied().collect_tree();
+        // A replacement that a count has chosen brings its whole place along.
+        let moved = Vec::from_iter(names.replacements().filter(|it| side.contains(&it.0)));
+        side.retain(|node| originals.contains(node) || !members.contains(node));
+        side.extend(moved.into_iter().map(|it| it.1));
+        *group = side.into_iter().collect();
+    }
+    let mut placed = BTreeSet::new();
+    for group in &mut groups {
+        group.retain(|node| placed.insert(*node));
+        let later = names.replacements().filter(|it| group.binary_search(&it.1).is_ok());
+        group.extend(Vec::from_iter(later.map(|it| it.0)));
+    }
+    groups
 }

@@ -6,6 +6,7 @@ use std::ops::Range;
 use uwasa_core::collections::Order as _;
 use uwasa_core::rng::Rng;
 
+use super::super::amount::Amount;
 use super::super::document::Value;
 use super::super::draws::Chance;
 use super::super::field::Field;
@@ -106,8 +107,12 @@ pub(crate) fn read(
         chosen.extend(switch.map(|it| (targets, it)));
     }
     chosen.extend(table.field("pick").and_then(|it| {
-        let count = it.integer(1, NAMED_MAX as u64, problems)?;
-        Some((Targets::Pick(usize::try_from(count).ok()?), it))
+        let count = match Amount::of_value(&it.item.value) {
+            Some(Ok(share @ Amount::Share(_))) => share.among(named?.nodes().len().max(1)),
+            Some(Err(error)) => Err(error),
+            _ => Ok(usize::try_from(it.integer(1, NAMED_MAX as u64, problems)?).ok()?),
+        };
+        Some((Targets::Pick(count.map_err(|error| it.refuse(error, problems)).ok()?), it))
     }));
     table.finish(&[], problems);
     let on = on.and_then(|field| length(&field, problems));

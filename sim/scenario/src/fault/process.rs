@@ -27,14 +27,16 @@ pub(super) fn pause(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option
 }
 
 pub(super) fn add_server(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
-    Some(FaultKind::AddServer { nodes: block.names.select(block.field, problems)? })
+    let names = block.names.among(block.names.picker().spares());
+    Some(FaultKind::AddServer { nodes: names.select(block.field, problems)? })
 }
 
 pub(super) fn replace_server(
     block: Block<'_, '_>,
     problems: &mut Problems<'_>,
 ) -> Option<FaultKind> {
-    Some(FaultKind::ReplaceServer { nodes: block.names.select(block.field, problems)? })
+    let names = block.names.among(block.names.picker().servers()).restarting();
+    Some(FaultKind::ReplaceServer { nodes: names.select(block.field, problems)? })
 }
 
 pub(super) fn wipe(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
@@ -161,7 +163,7 @@ pub(super) fn on_disk(
 
 pub(super) fn restart(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Option<FaultKind> {
     let snapshot = on_disk(block.table, block.on_disk, problems);
-    let nodes = block.names.select(block.field, problems)?;
+    let nodes = block.names.restarting().select(block.field, problems)?;
     let runs = |node: &NodeIndex| Role::of(*node).is_some_and(|(role, _)| role != Role::Down);
     let running = nodes.iter().any(runs);
     Some(FaultKind::Restart { nodes, snapshot: snapshot?, running })

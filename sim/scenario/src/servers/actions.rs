@@ -122,6 +122,7 @@ fn action(
     problems: &mut Problems<'_>,
 ) -> Option<Action> {
     let at = read_at(&mut table, around.duration, problems);
+    let around = &Around { names: &around.names.at(at.unwrap_or(0)), ..*around };
     let ends = [table.field("for"), table.field("until")];
     let read = table.exactly_one(keys, problems).and_then(|(key, field)| {
         if super::local::KEYS.contains(&key) {
@@ -147,7 +148,11 @@ fn action(
             }
             _ => super::hazards::read(key, &field, &mut table, around, problems)?,
         };
-        let hosts = hosts(&field, around.names, problems)?;
+        let suits_clients =
+            matches!(kind, ActionKind::Terminate | ActionKind::SlowDownload | ActionKind::Doctor);
+        let of_servers = around.names.among(0..around.count);
+        let hosts =
+            hosts(&field, if suits_clients { around.names } else { &of_servers }, problems)?;
         let is_one = hosts.len() == 1 && hosts != [Role::Followers.placeholder()];
         if (kind.target().is_some() || kind == ActionKind::TransferLeader) && !is_one {
             field.refuse("takes one server: name a host, or a role such as \"follower\"", problems);
@@ -160,10 +165,7 @@ fn action(
             field.refuse(format!("{name} cannot become a server: {remedy}"), problems);
             return None;
         }
-        let is_fit =
-            matches!(kind, ActionKind::Terminate | ActionKind::SlowDownload | ActionKind::Doctor)
-                || are_servers(&hosts, &field, around, problems);
-        is_fit.then_some((kind, hosts))
+        (suits_clients || are_servers(&hosts, &field, around, problems)).then_some((kind, hosts))
     });
     table.finish(&HINTS, problems);
     let (kind, hosts) = read?;
@@ -259,7 +261,7 @@ pub(super) fn instances(
     let it = &servers.services[service as usize];
     let mut chosen = it.on.clone();
     if let Some(on) = on {
-        chosen = hosts(&on, around.names, problems)?;
+        chosen = hosts(&on, &around.names.among(it.on.iter().copied()), problems)?;
         chosen.retain(|node| Role::of(*node).is_some() || it.on.binary_search(node).is_ok());
         if chosen.is_empty() {
             let example = it.on.first().map_or("", |node| around.names.name(*node));

@@ -167,9 +167,16 @@ pub(super) fn hosts(
 ) -> Option<Vec<NodeIndex>> {
     let many = table.field("clients").map(|field| field.integer(1, CLIENTS_MAX, problems));
     let (hosts, usual) = if let Some(field) = table.field("from") {
-        (around.names.select_members(&field, problems)?, 1)
+        (around.names.at(0).select_members(&field, problems)?, 1)
     } else {
-        let homes = around.homes();
+        // A client ends with its host, so it avoids those that churn replaces.
+        let churned: BTreeSet<_> =
+            around.names.replacements().flat_map(<[_; 2]>::from).collect_tree();
+        let mut homes = around.homes();
+        homes.retain(|node| !churned.contains(node));
+        if homes.is_empty() {
+            homes.extend(0..around.count);
+        }
         let regions: BTreeSet<u16> = homes.iter().map(|node| around.region(*node)).collect_tree();
         (homes, regions.len())
     };

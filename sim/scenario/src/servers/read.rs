@@ -6,7 +6,7 @@ use super::{
     AgentSettings, Around, Federation, ServerMutant, Servers, actions, agent, api, clients, remote,
     tokens,
 };
-use crate::document::Value;
+use crate::document::{Item, Value};
 use crate::draws::Chance;
 use crate::fault::Placed;
 use crate::field::{Field, Table};
@@ -25,18 +25,15 @@ const ELECTION: (Nanos, Nanos) = (100 * MILLISECOND, 60 * SECOND);
 const SYNC: Latency = Latency::Uniform { low: MILLISECOND / 5, high: 5 * MILLISECOND };
 const SNAPSHOT_EVERY: u64 = 1_000;
 
-/// How many hosts can run a server. Mistakes in `servers` are reported by [`read`].
-pub(crate) fn server_hosts(root: &mut Table<'_>) -> usize {
-    let number = |value: &Value| {
-        if let Value::Integer(number) = value { usize::try_from(*number).unwrap_or(0) } else { 0 }
+/// How many hosts start as servers, and how many are spare. Mistakes in `servers` are reported by [`read`].
+pub(crate) fn server_hosts(root: &mut Table<'_>) -> [usize; 2] {
+    let number = |item: Option<&Item>| match item.map(|it| &it.value) {
+        Some(Value::Integer(number)) => usize::try_from(*number).unwrap_or(0),
+        _ => 0,
     };
-    match root.field("servers").map(|field| &field.item.value) {
-        Some(Value::Table(entries)) => {
-            let counts = entries.iter().filter(|entry| ["count", "spare"].contains(&&*entry.key));
-            counts.map(|entry| number(&entry.item.value)).fold(0, usize::saturating_add)
-        }
-        value => value.map_or(0, number),
-    }
+    let servers = root.field("servers").map(|field| field.item);
+    let key = |key| servers.and_then(|it| it.get(key));
+    [number(key("count").or(servers)), number(key("spare"))]
 }
 
 /// Reads the servers; `None`: there are none, or they could not be read. `faults` still hold their roles.

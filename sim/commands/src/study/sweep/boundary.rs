@@ -9,12 +9,24 @@ use super::grid::{Axis, Grid};
 /// The most values of an axis that are named one by one.
 const NAMED: usize = 6;
 
-/// The size of a value that is a number, a duration or an amount of bytes.
+/// The size of a value that is a number, a duration, an amount of bytes, a share of hosts or a rate of churn.
 pub(crate) fn magnitude(value: &str) -> Option<f64> {
     let value = value.trim_matches(['"', '\'']);
     let number = value.parse::<f64>().ok().filter(|it| it.is_finite());
     let time = || parse_duration(value).ok().map(seconds);
-    number.or_else(time).or_else(|| parse_size(value).ok().map(|bytes| bytes as f64))
+    let size = || parse_size(value).ok().map(|bytes| bytes as f64);
+    number.or_else(time).or_else(size).or_else(|| hosts(value))
+}
+
+/// The size of `10%`, `2 of eu` or `10%/m`.
+fn hosts(value: &str) -> Option<f64> {
+    if let Some((amount, period)) = value.split_once('/') {
+        let period = parse_duration(period).or_else(|_| parse_duration(&format!("1{period}")));
+        return Some(hosts(amount)? / seconds(period.ok().filter(|it| *it > 0)?));
+    }
+    let amount = value.split_once(" of ").map_or(value, |it| it.0).trim();
+    let (number, whole) = amount.strip_suffix('%').map_or((amount, 1.0), |it| (it, 100.0));
+    number.trim().parse::<f64>().ok().filter(|it| it.is_finite()).map(|it| it / whole)
 }
 
 /// The positions of the values from the smallest to the largest; `None` if one of them is no quantity.
