@@ -15,8 +15,9 @@ use uwasa_agent::go::base64;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::{keyring_file, release};
 pub(crate) use uwasa_consul_core::agent::VERSION;
-use uwasa_consul_core::agent::pools::{admit_to_lan, admit_to_wan};
-use uwasa_consul_core::doctor::build_tag;
+use uwasa_consul_core::agent::pools::{
+    self, Announcement, ServerAnnouncement, admit_to_lan, admit_to_wan,
+};
 use uwasa_core::config::{ConfigErrors, Identity, Options};
 use uwasa_core::keyring::{Key, Keyring};
 use uwasa_core::tags::Tags;
@@ -189,34 +190,14 @@ fn make_parent(file: &Path) -> Result<(), GossipError> {
 }
 
 fn tags(config: &Config, identity: &NodeIdentity, is_wan: bool) -> Tags {
-    let build = build_tag(VERSION, release::NUMBER);
-    let (port, wan) = (config.ports.server.to_string(), config.ports.serf_wan.to_string());
-    let mut tags: Tags = [
-        ("role", if config.server { "consul" } else { "node" }),
-        ("dc", &config.datacenter),
-        ("id", &identity.id),
-        ("build", &build),
-        ("vsn", "2"),
-        ("vsn_min", "2"),
-        ("vsn_max", "3"),
-    ]
-    .into_iter()
-    .collect();
-    if config.server {
-        let expect = config.agent.bootstrap_expect;
-        if expect > 1 {
-            tags.insert("expect", &expect.to_string());
-        }
-        for (name, value) in [("port", &*port), ("raft_vsn", "3"), ("wan_join_port", &wan)] {
-            tags.insert(name, value);
-        }
-        if let Some(address) =
-            config.addresses.advertise_wan.filter(|ip| !is_wan && *ip != identity.address)
-        {
-            tags.insert("wan_addr", &address.to_string());
-        }
-    }
-    tags
+    let server = config.server.then(|| ServerAnnouncement {
+        bootstrap_expect: config.agent.bootstrap_expect.into(),
+        port: config.ports.server.into(),
+        wan_port: config.ports.serf_wan.into(),
+        wan_address: config.addresses.advertise_wan.filter(|ip| !is_wan && *ip != identity.address),
+    });
+    let (datacenter, node_id) = (&config.datacenter, &identity.id);
+    pools::tags(&Announcement { datacenter, node_id, release: release::NUMBER, server })
 }
 
 /// The settings that differ between the LAN and WAN pools.

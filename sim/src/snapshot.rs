@@ -41,7 +41,9 @@ fn run(
     let sets: Vec<_> = sets.iter().map(ToString::to_string).collect();
     let configured = WHOLE.config_files().and(&config)?.load(scenario, &sets)?;
     let (settings, spec) = (configured.settings(), configured.spec);
-    if let Some(note) = spec.retired_keys_note() {
+    for note in
+        spec.retired_keys_note().into_iter().chain(spec.caveats().into_iter().map(|it| it.text))
+    {
         eprintln!("{note}");
     }
     let seeds = &spec.root().seeds;

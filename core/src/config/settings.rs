@@ -85,6 +85,22 @@ impl Setting {
         }
     }
 
+    /// Its value in these options; `None` for a rule, and for a number that is left to its default.
+    #[must_use]
+    pub fn of(&self, options: &Options) -> Option<Value> {
+        // The slots only lend their fields mutably.
+        let options = &mut options.clone();
+        Some(match self.slot {
+            Slot::Duration(of) => Value::Duration(*of(options)),
+            Slot::Byte(of) => Value::Number((*of(options)).into()),
+            Slot::Count(of) => Value::Number((*of(options)).into()),
+            Slot::Chosen(of) => Value::Number((*of(options))?.into()),
+            Slot::Limit(of) | Slot::Bytes(of) => Value::Number(*of(options) as u64),
+            Slot::Switch(of) => Value::Switch(*of(options)),
+            Slot::Rule(_) => return None,
+        })
+    }
+
     /// Stores a value in the setting's field. A number that is too large saturates; a value of another type is ignored.
     pub fn put(&self, value: Value, options: &mut Options, rules: &mut StateRules) {
         match (self.slot, value) {

@@ -9,11 +9,13 @@ const TIMELINE_MAX: usize = 200;
 
 pub(super) fn scenario(spec: &Spec, text: &str) -> Value {
     let root = spec.root();
+    let caveats = spec.caveats().into_iter().map(|it| it.text);
+    let notes = Vec::from_iter(caveats.chain(spec.retired_keys_note()));
     json!({
         "text": text,
         "title": root.title,
         "description": root.description,
-        "note": spec.retired_keys_note().unwrap_or_default(),
+        "note": notes.join(" "),
         // JavaScript's numbers have 53 bits.
         "seed": root.seeds[0].to_string(),
         "duration": micros(root.duration),

@@ -43,8 +43,10 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
     );
     first::verdict(&mut page, summary.root(), &summary.datacenters);
     let (seeds, time) = (counted(outcome.seeds.len(), "seed"), trimmed(seconds(pool.duration), 3));
-    page.element("span class=\"none\"", &format!("{seeds}, {time} s of virtual time each"));
+    let setting = format!("{seeds}, {time} s of virtual time each, on {}", summary.spec.agent());
+    page.element("span class=\"none\"", &setting);
     page.raw("</p>\n");
+    super::caveats::show(&mut page, super::caveats::of(summary));
     if let Some((pool, missed)) =
         summary.datacenters.iter().find_map(|it| Some((it, Missed::first(it)?)))
         && outcome.invariants.iter().all(|it| it.fail == 0)

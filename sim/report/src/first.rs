@@ -91,6 +91,7 @@ pub(super) fn screen(
     verdict(page, pool, std::slice::from_ref(pool));
     let missed = Missed::first(pool);
     status(page, pool, configuration);
+    super::caveats::show(page, &pool.outcome.caveats);
     missed.iter().for_each(|it| it.statement(page, ""));
     missed_under_serf(page, pool);
     if zones::measured(pool).is_some() {
@@ -120,11 +121,12 @@ pub(super) fn screen(
     writes.into_iter().for_each(|it| zones::requests(page, it));
     page.element("p class=\"lead\"", &unwrapped(&scenario.description));
     let setting = format!(
-        "Scenario {}: {}, {} s of {} time each. Configuration {:016x}.",
+        "Scenario {}: {}, {} s of {} time each{}. Configuration {:016x}.",
         scenario.name,
         Facts::new(scenario).setting(pool.results.len()),
         trimmed(seconds(scenario.duration), 3),
         if pool.real.is_some() { "real" } else { "virtual" },
+        if pool.real.is_some() { String::new() } else { format!(", on {}", scenario.agent()) },
         scenario.config_hash
     );
     page.element("p class=\"none\"", &setting);

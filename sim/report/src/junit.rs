@@ -91,6 +91,8 @@ impl Suite {
             };
             cases.push((format!("invariant {}", it.name), verdict));
         }
+        let caution = || Verdict::Skipped("it limits what this run shows");
+        cases.extend(crate::caveats::of(summary).map(|it| (it.text.clone(), caution())));
         let exits = summary.root().real.iter().flat_map(|it| it.exits());
         cases.extend(
             exits.map(|it| ("agents keep running".to_owned(), Verdict::Failed(it.clone()))),

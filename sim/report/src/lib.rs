@@ -12,6 +12,7 @@ mod accused;
 mod answers;
 mod axis;
 mod canvas;
+mod caveats;
 mod chart;
 mod coordinates;
 mod departures;

@@ -68,6 +68,7 @@ pub(super) fn text(
         },
         configuration [if !configuration.is_empty()]: configuration,
         met: outcome.met,
+        caveats [if !outcome.caveats.is_empty()]: &outcome.caveats,
         seeds: &outcome.seeds,
         expectations: Vec::from_iter(expects.enumerate().map(|(index, (it, place))| object! {
             place: place,

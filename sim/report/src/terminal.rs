@@ -17,8 +17,8 @@ use uwasa_sim_scenario::format_duration;
 use uwasa_sim_summary::outcome::{Note, Outcome, RouteFigures};
 use uwasa_sim_summary::{PoolSummary, Summary};
 
-use super::real;
 use super::silence::Silence;
+use super::{caveats, real};
 pub use crate::expectations::brief;
 pub use rows::{Row, Style, Text, Tone};
 pub use verdict::Verdict;
@@ -58,6 +58,7 @@ pub fn of_run(summary: &Summary<'_>, width: usize) -> Vec<Row> {
         rows.extend(key_figures(root));
     }
     rows.extend(invariants::rows(root));
+    rows.extend(caveats::of(summary).map(caveats::row));
     rows
 }
 
@@ -117,6 +118,7 @@ pub fn of_seed(summary: &Summary<'_>, width: usize) -> Vec<Row> {
         counters::false_positives(&result.false_failures, &result.recovery.told_by_sick);
     rows.extend(counters::totals(result).into_iter().chain(accusations).map(Row::detail));
     rows.extend(invariants::rows(root));
+    rows.extend(caveats::of(summary).map(caveats::row));
     rows
 }
 
@@ -128,7 +130,7 @@ fn head(summary: &Summary<'_>) -> Vec<Row> {
     };
     let time = match &summary.root().real {
         Some(real) => format!("on {}", real.programs.join(" and ")),
-        None => "of virtual time".to_owned(),
+        None => format!("of virtual time on {}", summary.spec.agent()),
     };
     let nodes = counted(summary.spec.members_len(), "node");
     let setting = format!("  {nodes}, {} {time}, {seeds}", format_duration(scenario.duration));

@@ -87,7 +87,7 @@ impl Spec {
         let source = Source { text, file: &self.root().file, sets };
         let mut conflict = None;
         let drawn = (0..ATTEMPTS_MAX).find_map(|number| {
-            let read = Self::read_drawn(source, Some(Attempt { seed, number }));
+            let read = Self::read_drawn(source, Some(Attempt { seed, number }), false);
             read.map_err(|it| conflict = conflict.take().or(it.first())).ok()
         });
         let outcome = if drawn.is_some() {

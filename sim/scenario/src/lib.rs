@@ -11,9 +11,11 @@
 
 mod amount;
 mod arrivals;
+mod caveats;
 mod churn;
 mod command;
 pub mod config_files;
+mod consul_settings;
 mod document;
 mod draws;
 mod expect;
@@ -42,6 +44,7 @@ mod select;
 mod servers;
 mod settings;
 mod short_names;
+mod sides;
 mod source;
 mod spec;
 mod stand_ins;
@@ -60,6 +63,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};
 pub use uwasa_sim_base::{Nanos, NodeIndex};
 
+pub use caveats::{Caveat, Topic};
 pub use command::{Command, one_line};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub use file::FOLDER;

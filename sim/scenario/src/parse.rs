@@ -10,30 +10,36 @@ use super::draws::{self, Attempt, Chance};
 use super::fault::{self, Placed};
 use super::federation::{self, Part};
 use super::field::{Field, Table};
-use super::invariants::{Feature, INVARIANTS};
+use super::invariants::INVARIANTS;
 use super::problem::{Problems, ScenarioErrors};
 use super::{
-    churn, expect, hash, lives, network, nodes, script, servers, settings, start, tags, work,
+    churn, expect, hash, lives, network, nodes, script, servers, settings, sides, start, work,
 };
-use crate::{Nanos, NodeSpec, Scenario, Servers, Source, Spec, Start, Work, WorkKind};
+use crate::{Nanos, Scenario, Source, Spec, Start};
 
 /// Most seeds of one run.
 const SEEDS_MAX: u64 = 1_000_000;
 const SERIES_BUCKET: Nanos = 1_000_000_000;
 
 impl Source<'_> {
-    pub(crate) fn parse(self) -> Result<Spec, ScenarioErrors> {
+    /// Parses a user's scenario, as [`Spec::read`] does.
+    ///
+    /// # Errors
+    /// Every problem of the text and the changes.
+    pub fn parse(self) -> Result<Spec, ScenarioErrors> {
         Spec::read(self).map_err(|it| it.into_errors(&|_, _| None))
     }
 }
 
 impl Spec {
     /// Validates a scenario after applying the `key=value` changes in `sets`. `file` names it in messages and in the report.
+    /// Capsules and drawn scenarios are parsed with this; those of users with [`Self::read`].
     ///
     /// # Errors
     /// Every problem of the text and the changes, each with place, key, rule and fix.
     pub fn parse(text: &str, file: &Path, sets: &[String]) -> Result<Self, ScenarioErrors> {
-        Source { text, file, sets }.parse()
+        Self::read_drawn(Source { text, file, sets }, None, false)
+            .map_err(|it| it.into_errors(&|_, _| None))
     }
 
     /// For tests: parses a text that must be valid.
@@ -42,15 +48,20 @@ impl Spec {
         Self::parse(text, Path::new("t.toml"), &[]).unwrap_or_else(|errors| panic!("{errors}"))
     }
 
-    /// Parses for a caller that words the problems itself.
+    /// Parses a user's scenario, for a caller that words the problems itself. It also refuses what can be simulated, but would
+    /// mislead: gossip settings that `consul` does not have, and changes that add hosts to no side of a partition.
     pub fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
-        Self::read_drawn(source, None)
+        let spec = Self::read_drawn(source, None, true)?;
+        let mut problems = Problems::new(source.file, source.sets);
+        sides::refuse_added_hosts(&spec, source, &mut problems);
+        if problems.is_empty() { Ok(spec) } else { Err(problems) }
     }
 
     /// Parses with the draw of one seed; `None`: with the draw that seeds share.
     pub(crate) fn read_drawn(
         source: Source<'_>,
         attempt: Option<Attempt>,
+        is_of_user: bool,
     ) -> Result<Self, Problems<'_>> {
         let build = |part: &Part, problems: &mut Problems<'_>| {
             let chance = Chance::new(attempt, &part.path);
@@ -64,6 +75,7 @@ impl Spec {
             Some(pool)
         };
         let mut problems = Problems::new(source.file, source.sets);
+        problems.is_of_user = is_of_user;
         let spec = document::read_with(source.text, source.sets, &mut problems).and_then(|root| {
             if federation::is_federation(&root) {
                 return federation::read(&root, &build, &mut problems);
@@ -119,7 +131,7 @@ fn build(
     let duration = duration(&mut table, problems);
     let series_bucket = series_bucket(&mut table, duration, problems);
     let mut script = script::Draft::default();
-    let nodes::Nodes { mut specs, names, regions, takers, like_serf, arrivals } =
+    let nodes::Nodes { specs, names, regions, takers, like_serf, arrivals } =
         nodes::read(&mut table, duration, &mut script, problems);
     let mut settings = settings::read(&mut table, problems);
     let network = network::read(&mut table, &regions, problems);
@@ -134,7 +146,6 @@ fn build(
     let around = work::Around { duration, names: &names, specs: &specs, config: &settings.config };
     let mut workload = work::read(&mut table, &around, arrivals.leaves, problems);
     churn::skip_hosts_that_are_down(&mut faults, &mut workload, &names);
-    announce_releases(servers.as_ref(), &mut specs, &mut workload);
     settings.coalesce_events(&workload, servers.is_some(), problems);
     let script = script.finish(servers.is_some(), problems);
     if let Start::Warm = start {
@@ -176,23 +187,6 @@ fn build(
         ..Scenario::new(specs, settings.config.clone(), network, duration?)
     };
     Some(Scenario { config_hash: hash::config_hash(&scenario), ..scenario })
-}
-
-/// If the scenario runs `consul doctor`, gives all hosts the tag that it looks for, at their start and whenever they get new tags.
-fn announce_releases(
-    servers: Option<&Servers>,
-    specs: &mut [NodeSpec],
-    workload: &mut [Placed<Work>],
-) {
-    if !servers.is_some_and(|it| Feature::Doctor.is_in(it)) {
-        return;
-    }
-    specs.iter_mut().for_each(|spec| tags::announce_release(&mut spec.tags));
-    for work in workload {
-        if let WorkKind::SetTags { tags, .. } = &mut work.value.kind {
-            tags::announce_release(tags);
-        }
-    }
 }
 
 fn duration(table: &mut Table<'_>, problems: &mut Problems<'_>) -> Option<Nanos> {

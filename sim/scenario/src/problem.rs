@@ -80,11 +80,20 @@ pub struct Problems<'a> {
     omitted: usize,
     /// They are no problem, but the user is told of them.
     pub(super) retired_keys: BTreeSet<String>,
+    /// Whether settings that the real agents do not have are problems too.
+    pub(super) is_of_user: bool,
 }
 
 impl<'a> Problems<'a> {
     pub(super) fn new(file: &'a Path, sets: &'a [String]) -> Self {
-        Self { file, sets, found: Vec::new(), omitted: 0, retired_keys: BTreeSet::new() }
+        Self {
+            file,
+            sets,
+            found: Vec::new(),
+            omitted: 0,
+            retired_keys: BTreeSet::new(),
+            is_of_user: false,
+        }
     }
 
     /// A problem of the value under `path`.

@@ -6,6 +6,7 @@ mod agent;
 mod alias;
 mod api;
 mod clients;
+mod demand;
 mod expect;
 mod guards;
 mod hazards;

@@ -15,7 +15,7 @@ use super::document::Value as Written;
 use super::fault::Placed;
 use super::field::{Field, Table};
 use super::problem::{Place, Problems};
-use crate::{Claimed, Fault, FaultKind, NodeSpec, OnDisk, Work, retired};
+use crate::{Claimed, Fault, FaultKind, NodeSpec, OnDisk, Work, consul_settings, retired};
 
 /// Keys that people look for here and that live elsewhere.
 const HINTS: [(&str, &str); 4] = [
@@ -24,6 +24,8 @@ const HINTS: [(&str, &str); 4] = [
     ("keyring", "write encrypt = \"…\" with a key in base64 or hexadecimal"),
     ("fanout", "the fanout is called `gossip_nodes`"),
 ];
+
+const WAN_CONFIG: &str = "wan.config";
 
 /// How long `serf` collects coalescable events at most, and the quiet time that ends the wait earlier.
 const AGENT_COALESCING: [Duration; 2] = [Duration::from_secs(3), Duration::from_secs(1)];
@@ -207,6 +209,9 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
             buggify_driver = driver.is_some();
             [buggify, exact_bytes] = ["buggify", "exact_bytes"]
                 .map(|key| table.field(key).and_then(|it| it.boolean(problems)) == Some(true));
+            if problems.is_of_user && (has_servers || field.path == WAN_CONFIG) {
+                refuse_beyond_consul(&field, &options, problems);
+            }
             retired::accept("config", &mut table, problems);
             table.finish(&HINTS, problems);
         }
@@ -226,6 +231,23 @@ pub(super) fn read(root: &mut Table<'_>, problems: &mut Problems<'_>) -> Setting
         exact_bytes,
         place,
         places,
+    }
+}
+
+/// Refuses each key of `config` that has changed a setting which `consul` does not have.
+fn refuse_beyond_consul(config: &Field<'_>, options: &Options, problems: &mut Problems<'_>) {
+    let own = if config.path == WAN_CONFIG { Options::wan() } else { Options::lan() };
+    for name in consul_settings::lacking(options, &own) {
+        let key = name.split('.').next().unwrap_or(name);
+        let mut written =
+            [key, "preset"].into_iter().filter_map(|key| Some((key, config.item.get(key)?)));
+        if let Some((key, item)) = written.next() {
+            problems.add(
+                item.place,
+                &format!("{}.{key}", config.path),
+                consul_settings::refusal(key),
+            );
+        }
     }
 }
 

@@ -26,15 +26,6 @@ pub(super) fn read(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Tag
     Some(tags)
 }
 
-/// Adds the tag `build`, by which `consul doctor` knows the agents that send reports. Tags that have one, or no room for it, stay as they are.
-pub(crate) fn announce_release(tags: &mut Tags) {
-    let mut more = tags.clone();
-    more.insert("build", tags.get("build").unwrap_or("1.22.0:uwasa-sim"));
-    if wire::tags::encode(&more, SERF_PROTOCOL).is_ok() {
-        *tags = more;
-    }
-}
-
 /// A protocol version in which all tags are announced; the older form is never longer.
 const SERF_PROTOCOL: u8 = 5;
 

@@ -33,12 +33,14 @@ mod rows;
 mod service;
 pub(super) mod site;
 mod strays;
+mod tags;
 #[cfg(test)]
 mod tests;
 mod triggers;
 mod value;
 mod views;
 mod wall_clock;
+mod warm_up;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -199,6 +201,9 @@ pub(crate) struct Cluster {
     effects: Vec<Effect>,
     /// A process has started or ended since [`Self::follow_hosts`].
     hosts_changed: bool,
+    /// How far the agents' clocks are ahead of the run: see [`warm_up`].
+    head_start: Nanos,
+    must_warm_up: bool,
     facts: Facts,
     #[cfg(test)]
     script: Option<tests::script::Script>,
@@ -238,6 +243,7 @@ impl Cluster {
                 queue.push(SECOND / 2, Event::CertificateTick(host));
             }
         }
+        let head_start = warm_up::head_start(scenario, &plan);
         Box::new(Self {
             key,
             queue,
@@ -260,6 +266,8 @@ impl Cluster {
             struck: BTreeMap::new(),
             effects: Vec::new(),
             hosts_changed: false,
+            head_start,
+            must_warm_up: head_start > 0,
             facts: Facts::default(),
             #[cfg(test)]
             script: None,
@@ -269,7 +277,12 @@ impl Cluster {
 
     /// Does what is due next.
     fn handle_next(&mut self, context: &mut Context<'_>) {
-        let Some(event) = self.queue.pop() else { return };
+        if let Some(event) = self.queue.pop() {
+            self.handle(event, context);
+        }
+    }
+
+    fn handle(&mut self, event: Event, context: &mut Context<'_>) {
         match event {
             Event::Wake(host) => self.wake(host, context),
             Event::Ready { host, life } => self.ready(host, life),

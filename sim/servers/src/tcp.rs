@@ -80,6 +80,8 @@ pub(super) struct Links {
     dialled: u32,
     /// The messages that the monitor has not counted yet.
     pub(super) sent: Vec<Sent>,
+    /// Before a warm start, nothing takes time and nothing is lost.
+    pub(super) is_instant: bool,
 }
 
 /// The links, with what they need in order to act.
@@ -172,8 +174,11 @@ impl<H: Hosts> Tcp<'_, H> {
         let Some(it) = self.links.open.get_mut(&link) else { return };
         let (from, fabric) = (it.ends[0].host, &mut *self.fabric);
         let to = fabric.topology.resolve(from, it.to).map(|destination| destination.node);
-        let rng = self.hosts.rng(from);
+        let (rng, is_instant) = (self.hosts.rng(from), self.links.is_instant);
         let round_trip = to.filter(|to| is_path(fabric, from, *to)).and_then(|to| {
+            if is_instant {
+                return Some((to, fabric.now));
+            }
             let there = fabric.carry((from, to), HEADER_BYTES, rng)?;
             Some((to, there + fabric.carry((to, from), HEADER_BYTES, rng)? - fabric.now))
         });
@@ -243,6 +248,9 @@ impl<H: Hosts> Tcp<'_, H> {
             return end.stalled.push(segment);
         }
         it.active = now;
+        if self.links.is_instant {
+            return self.schedule_arrival(link, side, segment, now);
+        }
         let departure =
             if end.host == to { now } else { fabric.uplinks.depart_message(end.host, now, bytes) };
         let departure = departure.saturating_add(wait);

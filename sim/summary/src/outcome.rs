@@ -50,6 +50,9 @@ pub struct Outcome {
     pub seeds: Vec<u64>,
     /// Whether every expectation was met and no invariant was violated.
     pub met: bool,
+    /// What limits the meaning of that verdict.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<uwasa_sim_scenario::Caveat>,
     /// One entry per expectation, in order of the file, those about servers last.
     pub expects: Vec<ExpectOutcome>,
     /// One entry per invariant, in the order of the checkers; empty if none was checked.
@@ -246,6 +249,7 @@ impl Outcome {
             seeds: results.iter().map(|result| result.seed).collect(),
             met: expects.iter().all(|expect| expect.met)
                 && invariants.iter().all(|invariant| invariant.fail == 0),
+            caveats: scenario.caveats(),
             expects,
             invariants,
             events: spread::events(results),

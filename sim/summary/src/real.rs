@@ -77,6 +77,8 @@ impl PoolSummary<'_> {
             };
             it.unchecked |= self.excuses.iter().any(is_off);
         }
+        // Real requests do cost CPU time.
+        self.outcome.caveats.retain(|it| it.topic != uwasa_sim_scenario::Topic::Load);
         self.outcome.met &= runs.iter().all(|it| it.exits.is_empty());
         let of_simulator = figures(&simulated);
         let compared = figures(self).into_iter().filter_map(|real| {

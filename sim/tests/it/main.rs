@@ -10,6 +10,7 @@ mod arrivals;
 mod audit;
 mod black_box;
 mod browser;
+mod caveats;
 mod ci;
 mod cli;
 mod clusters;

@@ -1,7 +1,64 @@
 //! Who belongs in which gossip pool. The pools share one key, so a join with the wrong address would merge them.
 
+use std::net::IpAddr;
+
 use thiserror::Error;
 use uwasa_core::tags::Tags;
+
+use super::VERSION;
+use crate::doctor::build_tag;
+
+/// What an agent says about itself in its gossip tags.
+pub struct Announcement<'a> {
+    /// Its datacenter.
+    pub datacenter: &'a str,
+    /// Its node id.
+    pub node_id: &'a str,
+    /// The number of its release.
+    pub release: &'a str,
+    /// `None` for a client.
+    pub server: Option<ServerAnnouncement>,
+}
+
+/// What only a server says.
+pub struct ServerAnnouncement {
+    /// How many servers must meet before they bootstrap.
+    pub bootstrap_expect: i64,
+    /// Its server port.
+    pub port: i64,
+    /// Its port in the WAN pool.
+    pub wan_port: i64,
+    /// Its address in the WAN pool, if that is another than in this pool.
+    pub wan_address: Option<IpAddr>,
+}
+
+/// The gossip tags of an agent, real or simulated.
+#[must_use]
+pub fn tags(agent: &Announcement<'_>) -> Tags {
+    let build = build_tag(VERSION, agent.release);
+    let mut tags = Tags::from_iter([
+        ("role", if agent.server.is_some() { "consul" } else { "node" }),
+        ("dc", agent.datacenter),
+        ("id", agent.node_id),
+        ("build", &build),
+        ("vsn", "2"),
+        ("vsn_min", "2"),
+        ("vsn_max", "3"),
+    ]);
+    let Some(server) = &agent.server else { return tags };
+    if server.bootstrap_expect > 1 {
+        tags.insert("expect", &server.bootstrap_expect.to_string());
+    }
+    for (name, value) in
+        [("port", server.port), ("raft_vsn", 3), ("wan_join_port", server.wan_port)]
+    {
+        tags.insert(name, &value.to_string());
+    }
+    if let Some(address) = server.wan_address {
+        tags.insert("wan_addr", &address.to_string());
+    }
+    tags
+}
 
 /// Why a member is refused.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]

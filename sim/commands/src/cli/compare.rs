@@ -159,6 +159,7 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
     let out = (!args.no_report).then(|| args.out.clone().unwrap_or_else(usual));
     let written = out.map(|out| write(&compared, sources, &out)).transpose();
     if args.json {
+        a.caveats().into_iter().chain(b.caveats()).for_each(|it| console.error(it.text));
         let side = |at: usize, spec: &Spec| Side {
             file: files[at],
             sets: &sets[at],
@@ -236,7 +237,8 @@ fn both_sides(
         console.error("no seed finished on both sides: there is nothing to compare");
         return Err(Exit::Failed);
     }
-    let mut compared = names.map(compare::Side::new);
+    let [a, b] = names;
+    let mut compared = [compare::Side::new(a, scenarios[0]), compare::Side::new(b, scenarios[1])];
     for ((side, runs), spec) in compared.iter_mut().zip(sides).zip(scenarios) {
         let paired = runs.into_iter().filter(|it| both.contains(&it.root().seed));
         paired.for_each(|run| side.add(&RunRow::of(spec, run)));

@@ -157,8 +157,9 @@ fn run(plan: &Plan, args: &SweepArgs, console: &mut Console) -> Result<(), Sweep
         format!(" of shard {}", args.shard)
     };
     let (units, points) = (counted(done.units, "unit"), counted(plan.manifest.grid.len(), "point"));
+    let agent = plan.manifest.agent.as_ref().map(|it| format!(", on {it}")).unwrap_or_default();
     let head = Text::toned(Tone::Strong, &plan.manifest.scenario)
-        .and(Tone::Plain, format!(": {units}{whole} at {points}{again}"));
+        .and(Tone::Plain, format!(": {units}{whole} at {points}{again}{agent}"));
     let mut all = vec![Row::main(head), Row::blank()];
     all.extend(rows(&completed, &plan.manifest, &args.out, console.width(), args.verbose));
     if done.broken > 0 {

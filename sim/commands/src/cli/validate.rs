@@ -40,6 +40,9 @@ pub(super) fn validate(args: &ValidateArgs, program: &Program, console: &mut Con
                     scenario.config_hash
                 ));
                 config_flags::lines(account.as_ref()).for_each(|line| console.line(line));
+                for caveat in spec.caveats() {
+                    console.line(labelled("caution", caveat.text));
+                }
                 for line in Silence::lines(&spec) {
                     console.line(labelled("silence", line));
                 }

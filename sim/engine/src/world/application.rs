@@ -9,6 +9,7 @@ use uwasa_core::command::Command;
 use uwasa_core::event::{MemberEvent, UserEvent};
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool};
+use uwasa_core::tags::Tags;
 use uwasa_core::time::Instant;
 use uwasa_core::why::Evidence;
 use uwasa_sim_scenario::{FaultKind, Nanos, NodeIndex, Scenario};
@@ -73,8 +74,8 @@ pub trait HostSoftware: Any + Debug + Send {
     /// The next process on this host is a new server; `is_wiped`: with an empty data directory.
     fn renew(&mut self, host: NodeIndex, is_wiped: bool);
 
-    /// The gossip tag `id` of the next process on this host.
-    fn id_tag(&self, host: NodeIndex) -> Option<String>;
+    /// The gossip tags that the next process on this host gives itself.
+    fn tags(&self, host: NodeIndex) -> Option<Tags>;
 
     /// Whether a fault that is due must wait for [`Effect::BeginFault`].
     fn defers_fault(&mut self, fault: u32) -> bool;
@@ -106,21 +107,33 @@ pub struct Context<'a> {
     pub evidence: &'a [Evidence],
     pub digest: &'a mut Digest,
     pub notes: &'a mut Vec<String>,
+    /// How far the application's clocks are ahead of those of the hosts. It sets this itself.
+    pub head_start: Nanos,
+    /// How much of that head start it has yet to run through, while the world stands at time zero.
+    pub behind: Nanos,
 }
 
 impl Context<'_> {
-    /// What the clock of a host shows.
+    /// What the application's clock on a host shows.
     #[inline]
     pub fn local(&self, node: NodeIndex) -> Instant {
+        Instant::from_nanos(self.local_in_run(node).as_nanos() - self.behind)
+    }
+
+    /// The same, but during the head start, what it will show when the run begins.
+    #[inline]
+    pub fn local_in_run(&self, node: NodeIndex) -> Instant {
         let now = self.fabric.now;
         let clock = self.clocks.get(node as usize);
-        Instant::from_nanos(clock.map_or(now, |clock| clock.local(now)))
+        Instant::from_nanos(
+            clock.map_or(now, |clock| clock.local(now)).saturating_add(self.head_start),
+        )
     }
 
     /// When it shows that.
     #[inline]
     pub fn when(&self, node: NodeIndex, local: Instant) -> Nanos {
-        let local = local.as_nanos();
+        let local = local.as_nanos().saturating_sub(self.head_start);
         self.clocks.get(node as usize).map_or(local, |clock| clock.virtual_time(local))
     }
 }

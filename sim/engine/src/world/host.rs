@@ -33,6 +33,8 @@ pub struct Host {
     pub disk: Option<Disk>,
     /// The tags that were last set on its node.
     pub(crate) tags: Tags,
+    /// In a WAN pool, which has no application to ask: the tags of the server on it.
+    pub agent_tags: Tags,
     /// The keyring that its node last reported, as a keyring file would hold it.
     pub(crate) keyring: Keyring,
     /// The keyring that its processes are configured with.

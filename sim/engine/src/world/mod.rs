@@ -28,6 +28,8 @@ macro_rules! context {
             evidence: &$world.evidence,
             digest: &mut $world.digest,
             notes: &mut $world.notes,
+            head_start: 0,
+            behind: 0,
         }
     };
 }

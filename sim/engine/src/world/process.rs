@@ -49,6 +49,7 @@ impl World<'_> {
             self.live.set(node, true);
             self.fabric.presence[node as usize] = Presence::running(1);
             self.fill_disk(node, &present);
+            self.hosts[node as usize].tags = self.first_tags(node);
             let seed = self.node_seed(node, 1);
             let config = self.config_of(node);
             let mut cx = Cx { now: Instant::ZERO, pool: &mut self.pool, out: &mut self.outbox };
@@ -202,15 +203,24 @@ impl World<'_> {
         }
     }
 
-    /// The tags of a process that starts. A `consul` agent announces its role and node id in its tags, so these differ when
-    /// it has become another server.
+    /// The tags of a process that starts.
     fn first_tags(&self, node: NodeIndex) -> Tags {
-        let own = &self.scenario.nodes[node as usize].tags;
-        let mut tags = own.clone();
-        if let Some(id) = self.application.as_ref().and_then(|it| it.id_tag(node)) {
-            tags.insert("id", &id);
-            if wire::tags::encode(&tags, self.scenario.config.serf_protocol_version).is_err() {
-                return own.clone();
+        self.with_tags_of_agent(node, &self.scenario.nodes[node as usize].tags)
+    }
+
+    /// Adds the tags that a `consul` agent gives itself, as far as they fit. Those of the scenario take precedence, because its
+    /// queries select by them. Only `id` stays the agent's, which tells the others that it has become another server.
+    pub(super) fn with_tags_of_agent(&self, node: NodeIndex, given: &Tags) -> Tags {
+        let of_application = self.application.as_ref().and_then(|it| it.tags(node));
+        let own = of_application.as_ref().unwrap_or(&self.hosts[node as usize].agent_tags);
+        let id = own.get("id").map(|id| ("id", id));
+        let mut tags = given.clone();
+        for (name, value) in id.into_iter().chain(own.iter().filter(|it| given.get(it.0).is_none()))
+        {
+            let mut more = tags.clone();
+            more.insert(name, value);
+            if wire::tags::encode(&more, self.scenario.config.serf_protocol_version).is_ok() {
+                tags = more;
             }
         }
         tags

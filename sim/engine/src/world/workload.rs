@@ -244,11 +244,14 @@ impl World<'_> {
             }
             WorkKind::Query(query) => self.send_query(index, query),
             WorkKind::SetTags { nodes, tags } => {
-                for &node in nodes.iter().filter(|&&node| self.fabric.presence(node).is_up()) {
-                    self.hosts[node as usize].tags = tags.clone();
+                let all = Vec::from_iter(
+                    nodes.iter().map(|&node| (node, self.with_tags_of_agent(node, tags))),
+                );
+                for (node, tags) in all.iter().filter(|it| self.fabric.presence(it.0).is_up()) {
+                    self.hosts[*node as usize].tags = tags.clone();
                 }
-                for &node in nodes {
-                    self.issue(node, OperationKind::Other, Command::SetTags(tags.clone()));
+                for (node, tags) in all {
+                    self.issue(node, OperationKind::Other, Command::SetTags(tags));
                 }
             }
             WorkKind::Keys { from, verb, key, relay_factor } => {

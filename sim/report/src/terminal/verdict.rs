@@ -1,6 +1,7 @@
 //! The last line of `sim run`.
 
 use uwasa_sim_base::counted;
+use uwasa_sim_scenario::Caveat;
 use uwasa_sim_summary::Summary;
 
 use super::{Text, Tone};
@@ -20,6 +21,7 @@ pub struct Verdict {
     exits: usize,
     /// Why the real runs of a scenario have no verdict.
     inconclusive: Option<&'static str>,
+    caveats: Vec<Caveat>,
 }
 
 impl Verdict {
@@ -28,6 +30,7 @@ impl Verdict {
             self.inconclusive = Some(cause);
             return;
         }
+        Caveat::merge(&mut self.caveats, crate::caveats::of(summary).cloned().collect());
         self.exits += summary.root().real.iter().flat_map(|it| it.exits()).count();
         for pool in &summary.datacenters {
             self.expectations += pool.outcome.expects.len();
@@ -80,6 +83,8 @@ impl Verdict {
         parts.extend((self.exits > 0).then(|| counted(self.exits, "unexpected exit")));
         parts.extend(snapshot_differs.then(|| "the snapshot differs".into()));
         let word = if has_failed { "FAIL" } else { "PASS" };
+        let caveats = String::from_iter(self.caveats.iter().map(|it| format!("; {}", it.gist)));
         said(Tone::of_verdict(!has_failed), word, &format!(" ({})", parts.join(", ")))
+            .and(Tone::Warning, caveats)
     }
 }

@@ -83,6 +83,11 @@ impl Schedule {
 }
 
 impl Load {
+    /// The requests per second of an open loop.
+    pub(super) fn rate(self) -> Option<u64> {
+        self.open_loop.map(|it| it.rate)
+    }
+
     /// The host of each client, given that of each connection.
     pub(crate) fn clients(self, on: &[NodeIndex]) -> &[NodeIndex] {
         self.open_loop.map_or(on, |it| &on[..it.clients])

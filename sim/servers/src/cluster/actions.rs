@@ -176,7 +176,9 @@ impl Cluster {
             ActionKind::RemoveServer => _ = self.leave(host, EXIT_AFTER),
             ActionKind::WallClock { offset } => {
                 it.wall_clock.step(if begins { offset } else { -offset });
-                it.process.iter_mut().for_each(|process| it.wall_clock.show_to(&mut process.agent));
+                it.process
+                    .iter_mut()
+                    .for_each(|process| it.wall_clock.show_to(&mut process.agent, self.head_start));
             }
             ActionKind::Terminate if !begins => {
                 self.effects.extend((it.state != HostState::Off).then_some(Effect::Restart(host)));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use uwasa_consul_core::agent::Input;
 use uwasa_core::event::{MemberEvent, UserEvent};
 use uwasa_core::pool::Pool;
+use uwasa_core::tags::Tags;
 use uwasa_sim_engine::fact::WorldView;
 use uwasa_sim_engine::observer::Observers;
 use uwasa_sim_engine::world::application::{Context, HostSoftware, Pending};
@@ -24,7 +25,7 @@ impl Cluster {
         context: &mut Context<'_>,
         act: impl FnOnce(&mut Self, &mut Context<'_>) -> T,
     ) -> T {
-        self.facts.now = context.fabric.now;
+        (self.facts.now, context.head_start) = (context.fabric.now, self.head_start);
         let result = act(self, context);
         self.settle(context);
         if self.ledger.has_new_voters {
@@ -55,7 +56,9 @@ impl HostSoftware for Cluster {
 
     fn catch_up(&mut self, context: &mut Context<'_>) {
         self.turn(context, |cluster, context| {
-            if cluster.hosts_changed {
+            if std::mem::take(&mut cluster.must_warm_up) {
+                cluster.warm_up(context);
+            } else if cluster.hosts_changed {
                 cluster.follow_hosts(context);
             }
         });
@@ -103,6 +106,7 @@ impl HostSoftware for Cluster {
 
     fn contact(&self, host: NodeIndex, now: Instant) -> Contact {
         let agent = self.hosts.get(host as usize).and_then(|it| it.agent());
+        let now = Instant::from_nanos(now.as_nanos().saturating_add(self.head_start));
         agent.map_or(Contact::Full, |it| it.contact(now))
     }
 
@@ -128,12 +132,8 @@ impl HostSoftware for Cluster {
         self.make_new_server(host, is_wiped);
     }
 
-    /// It tells the others that the agent of this host is a new one.
-    fn id_tag(&self, host: NodeIndex) -> Option<String> {
-        let it = self.hosts.get(host as usize).filter(|it| it.renewals > 0)?;
-        // Agents read the role from the host and not from the tag, so a tag that comes back would hide a change.
-        let again = if it.renewals > 2 { format!(".{}", it.renewals) } else { String::new() };
-        Some(format!("{}{}{again}", it.generation, if it.is_server { "" } else { "c" }))
+    fn tags(&self, host: NodeIndex) -> Option<Tags> {
+        self.tags_of(host)
     }
 
     fn defers_fault(&mut self, fault: u32) -> bool {

@@ -144,6 +144,9 @@ impl Cluster {
     }
 
     fn begin_job(&mut self, host: NodeIndex, lane: u8) {
+        if self.links.is_instant {
+            return self.finish_after(host, lane, 0);
+        }
         let it = &mut self.hosts[host as usize];
         let takes = draw_latency(&self.plan.sync, &mut it.rng).saturating_add(it.disk.slowness);
         #[cfg(test)]

@@ -120,7 +120,7 @@ pub(super) struct Process {
     /// Runs of checks that wait for their timeout.
     pub(super) hung_checks: BTreeMap<u32, Job>,
     /// The earliest wake in the queue.
-    wake: Nanos,
+    pub(super) wake: Nanos,
     /// Its deadline has stayed in the past after a timeout.
     spins: bool,
     /// A slow CPU works on the first task, or has done so.
@@ -267,7 +267,7 @@ impl Host {
             wan_addr: None,
             instances: Vec::new(),
             clients: Vec::new(),
-            wall_clock: WallClock::new(plan),
+            wall_clock: WallClock::RIGHT,
             tokens: OwnTokens::default(),
             lacks_certificate: false,
             reaches_quorum: false,

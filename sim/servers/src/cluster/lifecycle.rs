@@ -120,7 +120,7 @@ impl Cluster {
                 return self.effects.push(Effect::Quit(host));
             }
         };
-        it.wall_clock.show_to(&mut agent);
+        it.wall_clock.show_to(&mut agent, self.head_start);
         self.plan
             .guards
             .limits
@@ -170,7 +170,9 @@ impl Cluster {
             server.compaction = super::disk::compaction(plan.snapshot_every);
             server.history = super::history::retention(plan);
             // Only the history reads the wall time of entries.
-            server.epoch = server.history.map(|_| it.wall_clock.at(0));
+            server.epoch = server
+                .history
+                .map(|_| it.wall_clock.at(0).saturating_sub(Duration::from_nanos(self.head_start)));
             settings.server = Some(server);
         }
         #[cfg(test)]

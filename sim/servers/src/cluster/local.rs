@@ -75,7 +75,8 @@ fn drift(how: Drift, service: &str, local: &Local, address: &str) -> (String, Va
 
 impl Cluster {
     pub(super) fn emit_local(&mut self, host: NodeIndex, step: LocalStep, context: &Context<'_>) {
-        self.facts.emit(host, ServerFact::Local { clock: context.local(host).as_nanos(), step });
+        self.facts
+            .emit(host, ServerFact::Local { clock: context.local_in_run(host).as_nanos(), step });
     }
 
     /// Reports the result of a check that the agent is about to take.
@@ -108,7 +109,7 @@ impl Cluster {
         let services = local.services().map(|service| Item::Service(service.id.clone()));
         let items = services.chain(local.checks().map(|check| Item::Check(check.id.clone())));
         let wall = it.wall_clock.at(context.fabric.now);
-        let records = local.records(items, context.local(host), wall);
+        let records = local.records(items, context.local_in_run(host), wall);
         it.saved = records.into_iter().filter_map(|(item, record)| Some((item, record?))).collect();
         (it.local.is_late, it.local.waiting) = (false, BTreeMap::new());
         self.emit_local(host, LocalStep::Stopped(duration_nanos(wall)), context);
@@ -155,7 +156,7 @@ impl Cluster {
 
     fn reload(&mut self, host: NodeIndex, without: Option<u32>, context: &Context<'_>) {
         self.emit_local(host, LocalStep::Edited(Edit::Reload { without }, true), context);
-        let (it, now) = (&mut self.hosts[host as usize], context.local(host));
+        let (it, now) = (&mut self.hosts[host as usize], context.local_in_run(host));
         it.local.without = without;
         let load = files(host, it, &self.plan, context);
         if let Some(process) = &mut it.process {
@@ -175,7 +176,8 @@ impl Cluster {
             return self.reload(host, without, context);
         }
         let Some((path, body)) = self.request_of(host, edit, begins, context) else { return };
-        let (it, now, at) = (&mut self.hosts[host as usize], context.local(host), self.facts.now);
+        let (it, now, at) =
+            (&mut self.hosts[host as usize], context.local_in_run(host), self.facts.now);
         let Some(process) = &mut it.process else { return };
         let target = &format!("/v1/{path}");
         let request = http::Request { method: "PUT", target, body: body.to_string().into() };

@@ -145,7 +145,7 @@ pub(super) fn files(
     plan: &Servers,
     context: &Context<'_>,
 ) -> impl FnOnce(&mut Local) + use<> {
-    let (now, is_warm) = (context.local(host), is_warm(host, it, context));
+    let (now, is_warm) = (context.local_in_run(host), is_warm(host, it, context));
     let definitions = |service: &str, checks: &[Check]| -> Vec<_> {
         let checks = checks.iter().enumerate();
         checks.map(|(index, check)| definition(service, index, check, is_warm)).collect()
@@ -182,7 +182,7 @@ pub(super) fn local_state(
     seed: [u8; 32],
     context: &Context<'_>,
 ) -> Local {
-    let (now, wall) = (context.local(host), it.wall_clock.at(context.fabric.now));
+    let (now, wall) = (context.local_in_run(host), it.wall_clock.at(context.fabric.now));
     let mut local = Local::new(&it.context.node, seed, OUTPUT_INTERVAL);
     files(host, it, plan, context)(&mut local);
     local.restore(it.saved.clone(), now, wall);
@@ -280,7 +280,10 @@ impl Cluster {
         let initial = if is_warm(host, it, context) { Health::Passing } else { Health::Critical };
         let Some(process) = &mut it.process else { return };
         let mut emit = |step| {
-            self.facts.emit(host, ServerFact::Local { clock: context.local(host).as_nanos(), step })
+            self.facts.emit(
+                host,
+                ServerFact::Local { clock: context.local_in_run(host).as_nanos(), step },
+            )
         };
         if process.revision.is_none() {
             emit(LocalStep::Started(initial, duration_nanos(it.wall_clock.at(context.fabric.now))));

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use uwasa_consul_core::agent::{Input, WanMember};
+use uwasa_core::tags::Tags;
 use uwasa_sim_engine::fact::acl::AclEvent;
 use uwasa_sim_engine::fact::{
     Answered, GroundTruth, HostState, KeyAccess, KvOperation, ServerFact,
@@ -79,6 +80,11 @@ impl Site<'_> {
         let it = &mut self.cluster_mut().hosts[host as usize];
         it.wan_addr = Some(addr);
         it.members.clear();
+    }
+
+    /// The gossip tags of the agent on a host.
+    pub(crate) fn tags(&self, host: NodeIndex) -> Tags {
+        self.cluster().tags_of(host).unwrap_or_default()
     }
 
     pub(crate) fn restart_server(&mut self, host: NodeIndex) {

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use uwasa_consul_core::agent::Agent;
 use uwasa_core::time::Instant;
-use uwasa_sim_scenario::{ActionKind, Nanos, Servers};
+use uwasa_sim_scenario::Nanos;
 
 use super::SECOND;
 
-/// The Unix time at the start of a run whose clocks are set, so that they have room to go back.
+/// The Unix time at the start of a run. Clocks need room to go back.
 const EPOCH: Nanos = 1_700_000_000 * SECOND;
 
 /// What a host's time of day is ahead of the time of the run.
@@ -16,11 +16,7 @@ const EPOCH: Nanos = 1_700_000_000 * SECOND;
 pub(super) struct WallClock(Nanos);
 
 impl WallClock {
-    pub(super) fn new(plan: &Servers) -> Self {
-        let is_set = plan.actions.iter().any(|it| matches!(it.kind, ActionKind::WallClock { .. }));
-        // Tokens expire by it in all datacenters, and another one may set it.
-        Self(if is_set || plan.federation.is_some() && plan.has_acls() { EPOCH } else { 0 })
-    }
+    pub(super) const RIGHT: Self = Self(EPOCH);
 
     pub(super) const fn step(&mut self, by: i64) {
         self.0 = self.0.saturating_add_signed(by);
@@ -31,7 +27,8 @@ impl WallClock {
         Duration::from_nanos(self.0.saturating_add(now))
     }
 
-    pub(super) fn show_to(self, agent: &mut Agent) {
-        agent.set_wall_clock(self.at(0), Instant::from_nanos(0));
+    /// `head_start` is what the agent's monotonic clock shows when the run begins.
+    pub(super) fn show_to(self, agent: &mut Agent, head_start: Nanos) {
+        agent.set_wall_clock(self.at(0), Instant::from_nanos(head_start));
     }
 }

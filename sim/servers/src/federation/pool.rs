@@ -85,6 +85,8 @@ impl Federation<'_> {
             let (was_running, before) = (seat.life(), std::mem::replace(&mut seat.seen, now));
             if seat.life().is_some() && seat.life() != was_running {
                 seat.started = self.wan.now();
+                self.wan.hosts[node as usize].agent_tags =
+                    self.datacenters[seat.datacenter].tags(seat.host);
                 self.wan.restart(
                     node,
                     if before.generation == now.generation { OnDisk::Kept } else { OnDisk::None },

@@ -17,7 +17,10 @@ pub(super) fn rows(compared: &Compared) -> Vec<Row> {
         ));
     }
     let seeds = counted(compared.seeds.len(), "seed");
-    rows.extend([Row::main(format!("{seeds}, the same on both sides")), Row::blank()]);
+    rows.extend([
+        Row::main(format!("{seeds}, the same on both sides, {}", compared.agents())),
+        Row::blank(),
+    ]);
     rows.extend(findings::rows(compared.findings()));
     rows.push(Row::main(compared.remark()));
     rows.push(Row::blank());

@@ -13,7 +13,11 @@ use crate::study::sweep::{Goal, Name};
 /// # Errors
 /// If a chart cannot be drawn.
 pub(crate) fn page(compared: &Compared, rerun: &Rerun) -> Result<String, ReportError> {
-    let title = format!("A and B over the same {}", counted(compared.seeds.len(), "seed"));
+    let title = format!(
+        "A and B over the same {}, {}",
+        counted(compared.seeds.len(), "seed"),
+        compared.agents()
+    );
     let mut page = begin(&title, &compared.findings());
     for (letter, side) in LETTERS.iter().zip(&compared.sides) {
         page.element("p class=\"legend\"", &format!("{letter}: {}", side.name));

@@ -1,6 +1,7 @@
 //! The answer of a comparison, which its page and the terminal share: where the expectations hold, and what differs most.
 
 use uwasa_sim_engine::results::metric_table::Unit;
+use uwasa_sim_scenario::{Caveat, Spec};
 
 use super::{Comparison, Metric, PAIRS_WANTED};
 use crate::study::sweep::{
@@ -15,14 +16,23 @@ const DIFFERING_MAX: usize = 4;
 pub(crate) struct Side {
     /// Its file and its changes.
     pub(crate) name: String,
+    /// Whose agent it simulates.
+    pub(crate) agent: String,
+    caveats: Vec<Caveat>,
     pub(super) goals: Goals,
     /// The figures of each run.
     runs: Vec<Vec<Series>>,
 }
 
 impl Side {
-    pub(crate) fn new(name: String) -> Self {
-        Self { name, goals: Goals::default(), runs: Vec::new() }
+    pub(crate) fn new(name: String, spec: &Spec) -> Self {
+        Self {
+            name,
+            agent: spec.agent(),
+            caveats: spec.caveats(),
+            goals: Goals::default(),
+            runs: Vec::new(),
+        }
     }
 
     pub(crate) fn add(&mut self, row: &RunRow) {
@@ -52,6 +62,12 @@ impl Compared {
         Self { sides, seeds, comparison, figures }
     }
 
+    /// Whose agents are simulated.
+    pub(crate) fn agents(&self) -> String {
+        let [a, b] = self.sides.each_ref().map(|it| &it.agent);
+        if a == b { format!("on {a}") } else { format!("A on {a}, B on {b}") }
+    }
+
     /// The sentences that answer the comparison.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut verdicts = Verdicts::default();
@@ -66,6 +82,15 @@ impl Compared {
         let both_expect = self.sides.iter().all(|it| it.goals.expectations().next().is_some());
         if both_expect && self.expectations().iter().flatten().any(Option::is_none) {
             findings[0].text += " Their expectations differ, and each side is judged by its own.";
+        }
+        let [a, b] = self.sides.each_ref().map(|it| &it.caveats);
+        findings.extend(a.iter().filter(|it| b.contains(it)).map(Finding::of_caveat));
+        for (letter, own, other) in [(LETTERS[0], a, b), (LETTERS[1], b, a)] {
+            let only_here = own.iter().filter(|it| !other.contains(it));
+            findings.extend(
+                only_here
+                    .map(|it| Finding { is_good: false, text: format!("{letter}: {}", it.text) }),
+            );
         }
         findings
     }

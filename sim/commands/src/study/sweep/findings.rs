@@ -16,6 +16,12 @@ pub(crate) struct Finding {
     pub(crate) text: String,
 }
 
+impl Finding {
+    pub(crate) fn of_caveat(caveat: &uwasa_sim_scenario::Caveat) -> Self {
+        Self { is_good: false, text: caveat.text.clone() }
+    }
+}
+
 /// The verdicts on several sets of runs.
 #[derive(Default)]
 pub(crate) struct Verdicts {

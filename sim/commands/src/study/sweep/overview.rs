@@ -10,6 +10,7 @@ use super::figures::{Figure, varying};
 use super::findings::{Finding, Verdicts, result};
 use super::goals::{Goal, Goals, Kind};
 use super::grid::Grid;
+use super::plan::Manifest;
 use super::series::{FAILOVER, Name, Series};
 
 /// A larger grid has no readable picture. It keeps only its verdicts, so that memory does not limit a sweep.
@@ -37,12 +38,15 @@ pub(crate) struct Overview {
     verdicts: Verdicts,
     /// What the first run that has one warns of.
     pub(crate) warning: Option<String>,
+    pub(super) agent: Option<String>,
+    caveats: Vec<uwasa_sim_scenario::Caveat>,
 }
 
 impl Overview {
-    pub(super) fn new(scenario: &str, axes: Grid, seeds: usize) -> Self {
+    pub(super) fn new(manifest: &Manifest, axes: Grid) -> Self {
+        let Manifest { scenario, agent, caveats, seeds, .. } = manifest.clone();
         let (points, verdicts, warning) = Default::default();
-        Self { scenario: scenario.into(), axes, seeds, points, verdicts, warning }
+        Self { scenario, axes, seeds: seeds.len(), points, verdicts, warning, agent, caveats }
     }
 
     /// Adds the next point.
@@ -55,8 +59,10 @@ impl Overview {
 
     /// The sentence that answers the sweep. More follow if clients get no answers or invariants are violated.
     pub(crate) fn findings(&self) -> Vec<Finding> {
-        self.verdicts
-            .findings(&|holds| place(&self.axes, holds), &|at| self.axes.point(at).to_string())
+        let name = |at| self.axes.point(at).to_string();
+        let mut findings = self.verdicts.findings(&|holds| place(&self.axes, holds), &name);
+        findings.extend(self.caveats.iter().map(Finding::of_caveat));
+        findings
     }
 
     /// What is missed at the point where the first finding changes, or else that the scenario expects nothing.

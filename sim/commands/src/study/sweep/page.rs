@@ -40,7 +40,8 @@ pub(super) fn page(
     rerun: Option<&Rerun>,
 ) -> Result<String, ReportError> {
     let (points, seeds) = (counted(sweep.axes.len(), "point"), counted(sweep.seeds, "seed"));
-    let title = format!("Sweep of {}: {points} with {seeds} each", sweep.scenario);
+    let agent = sweep.agent.as_ref().map(|it| format!(", on {it}")).unwrap_or_default();
+    let title = format!("Sweep of {}: {points} with {seeds} each{agent}", sweep.scenario);
     let mut page = begin(&title, &sweep.findings());
     sweep.remark().iter().for_each(|it| page.element("p class=\"remark\"", it));
     sweep.warning.iter().for_each(|it| page.element("p class=\"warning miss\"", it));

@@ -125,8 +125,7 @@ pub struct PlanSource {
     pub(super) plugin: Option<&'static dyn Plugin>,
 }
 
-/// Says which sweep a folder holds. Two folders hold parts of one sweep exactly if all but `shard`, `version` and
-/// `rerun` is equal.
+/// Says which sweep a folder holds. Two folders hold parts of one sweep exactly if [`Self::differences`] finds none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// Version of the files.
@@ -150,6 +149,12 @@ pub struct Manifest {
     /// For the page, which `sim merge` writes without the scenario. The sweeps of releases up to 0.1.7 lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rerun: Option<Rerun>,
+    /// Whose agent is simulated. The sweeps of releases up to 0.2.0 lack it, and also the caveats.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent: Option<String>,
+    /// The largest of each topic, over all points.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<uwasa_sim_scenario::Caveat>,
 }
 
 impl Manifest {
@@ -252,6 +257,8 @@ impl Plan {
             shard: order.shard,
             units,
             rerun: None,
+            agent: checked.agent.take(),
+            caveats: std::mem::take(&mut checked.caveats),
         };
         manifest.rerun = Some(order.rerun(&text, &manifest));
         let Checked { largest, sizes, .. } = checked;
@@ -334,6 +341,8 @@ struct Checked {
     least_bytes: u64,
     bytes_note: Option<&'static str>,
     retired_keys_note: Option<String>,
+    agent: Option<String>,
+    caveats: Vec<uwasa_sim_scenario::Caveat>,
     sizes: Vec<(Nanos, u64)>,
     /// Each message once, in order, with the first point that has it and how many have it.
     refused: Vec<(Message, Point, usize)>,
@@ -378,6 +387,9 @@ impl Checked {
                 self.hasher.update(format!("{} {bounds:?}\n", it.measure.key()).as_bytes());
             }
         }
+        // An axis may change the rules, so only the program is named.
+        self.agent = Some(spec.root().program().into());
+        uwasa_sim_scenario::Caveat::merge(&mut self.caveats, spec.caveats());
         self.bytes_note = self.bytes_note.or(spec.root().bytes_note());
         self.retired_keys_note = self.retired_keys_note.take().or_else(|| spec.retired_keys_note());
         self.least_bytes = self.least_bytes.max(least_bytes(spec));

@@ -68,7 +68,7 @@ impl<'a> Tables<'a> {
             scores,
             maps,
             goals: Goals::default(),
-            overview: Overview::new(&manifest.scenario, axes.clone(), manifest.seeds.len()),
+            overview: Overview::new(manifest, axes.clone()),
             axes,
         }
     }

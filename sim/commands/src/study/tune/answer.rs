@@ -276,10 +276,11 @@ impl Tuning<'_> {
     /// `11 settings varied; 85 candidates simulated in 230 runs`.
     pub(crate) fn effort(&self) -> String {
         format!(
-            "{} varied; {} simulated in {}",
+            "{} varied; {} simulated in {} on {}",
             counted(self.question.space.knobs.len(), "setting"),
             counted(self.found.ranking.len(), "candidate"),
-            counted(self.found.runs, "run")
+            counted(self.found.runs, "run"),
+            self.question.subject.spec.root().program()
         )
     }
 }

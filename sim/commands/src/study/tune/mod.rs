@@ -42,7 +42,7 @@ pub(crate) struct Subject {
 impl Subject {
     /// The scenario with further changes.
     fn with(&self, changes: &[String]) -> Result<Spec, ScenarioErrors> {
-        Spec::parse(&self.text, &self.file, &[&self.sets, changes].concat())
+        Source { text: &self.text, file: &self.file, sets: &[&self.sets, changes].concat() }.parse()
     }
 
     /// The same as a TOML document.

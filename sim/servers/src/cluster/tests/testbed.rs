@@ -96,6 +96,8 @@ impl Testbed {
             answers: Vec::new(),
             unchecked: &[],
         };
+        // These tests boot each machine themselves.
+        (world.cluster.head_start, world.cluster.must_warm_up) = (0, false);
         world.cluster.script = Some(Script::new(rng));
         world.limit_rate(rate);
         (0..servers).for_each(|_| _ = world.add_machine(Some(servers)));
@@ -136,8 +138,19 @@ impl Testbed {
         let Self { scenario, cluster, fabric, pool, digest, nodes, .. } = self;
         let (clocks, hosts, notes) = (&[], &[], &mut Vec::new());
         cluster.facts.now = fabric.now;
-        let mut context =
-            Context { scenario, fabric, clocks, hosts, nodes, pool, evidence: &[], digest, notes };
+        let mut context = Context {
+            scenario,
+            fabric,
+            clocks,
+            hosts,
+            nodes,
+            pool,
+            evidence: &[],
+            digest,
+            notes,
+            head_start: 0,
+            behind: 0,
+        };
         action(cluster, &mut context);
         cluster.settle(&mut context);
         assert!(notes.is_empty(), "{notes:?}");

@@ -173,17 +173,13 @@ impl Logins {
         let method = self.0.as_mut().filter(|it| it.stage != Stage::Created)?;
         let flaw = FLAWS.get(io.rng.index(4 * FLAWS.len())).copied();
         let revision = method.revision - u32::from(io.rng.below(4) == 0);
-        let wall = i64::try_from(WallClock::new(io.plan).at(io.now).as_secs()).unwrap_or(0);
+        let wall = i64::try_from(WallClock::RIGHT.at(io.now).as_secs()).unwrap_or(0);
         let mut claims =
             json!({"aud": format!("r{revision}"), "iat": wall, "exp": wall + 86_400, "app": "S1"});
         match flaw {
             Some(Flaw::Expired) => claims["exp"] = past_expiry(wall).into(),
             Some(Flaw::Unbound) => claims["app"] = Value::Null,
             Some(Flaw::Forged) | None => {}
-        }
-        if wall == 0 {
-            // A time of 0 counts as absent.
-            claims["iat"] = 1.into();
         }
         let token = (flaw.is_none() && method.stage != Stage::Deleted).then(|| {
             let token =

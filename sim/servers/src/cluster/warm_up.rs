@@ -1,0 +1,66 @@
+//! A warm start begins with a cluster that has bootstrapped: it has a leader, and its catalog lists all agents.
+//!
+//! The agents get there by themselves while the world stands at time zero. Only their clocks run, and network and disks take no
+//! time. The checkers thus see every step, and no figure counts one. The agents' clocks keep that head start for the whole run.
+
+use uwasa_consul_core::agent::Input;
+use uwasa_sim_scenario::{Nanos, Scenario, Servers, Start};
+
+use super::host::Task;
+use super::{Cluster, Context, Event, SECOND};
+
+/// The steps of the agents' clocks in one election timeout.
+const TICKS: Nanos = 20;
+
+/// Long enough for the bootstrap, an election with a split vote, and one retry of anti-entropy.
+pub(super) fn head_start(scenario: &Scenario, plan: &Servers) -> Nanos {
+    if matches!(scenario.start, Start::Warm) { 6 * plan.election + 4 * SECOND } else { 0 }
+}
+
+impl Cluster {
+    /// Starts the agents of a warm start, and runs them through their head start.
+    pub(super) fn warm_up(&mut self, context: &mut Context<'_>) {
+        let mut later = Vec::new();
+        self.links.is_instant = true;
+        context.behind = self.head_start;
+        self.follow_hosts(context);
+        self.finish_tick(&mut later, context);
+        while context.behind > 0 {
+            context.behind = context.behind.saturating_sub(self.plan.election / TICKS);
+            for host in 0..context.scenario.members_len() {
+                let due = self.hosts[host as usize].agent().and_then(|it| it.deadline());
+                if due.is_some_and(|due| due <= context.local(host)) {
+                    self.give(host, Task::Input(Input::Timeout));
+                    self.finish_tick(&mut later, context);
+                }
+            }
+        }
+        self.links.is_instant = false;
+        self.links.sent.clear();
+        for (at, event) in later {
+            self.queue.push(at, event);
+        }
+        for host in 0..context.scenario.members_len() {
+            if let Some(process) = self.process(host) {
+                process.wake = Nanos::MAX;
+                self.runnable.push(host);
+            }
+        }
+    }
+
+    /// Delivers messages and completes disk jobs until none is left. All other events are set aside for the run.
+    fn finish_tick(&mut self, later: &mut Vec<(Nanos, Event)>, context: &mut Context<'_>) {
+        loop {
+            self.settle(context);
+            let at = self.queue.next();
+            match self.queue.pop() {
+                Some(event @ (Event::Tcp(_) | Event::Disk { .. })) if at == 0 => {
+                    self.handle(event, context)
+                }
+                Some(Event::Wake(_)) => {}
+                Some(event) => later.push((at, event)),
+                None => return,
+            }
+        }
+    }
+}
