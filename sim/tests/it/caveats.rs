@@ -35,7 +35,7 @@ fn hosts_on_no_side_and_a_load_without_cpu_time_are_named_in_every_output() {
     for (output, says_whose_agent) in [
         (run.lines().last().expect("a verdict").to_owned(), false),
         (run, true),
-        (read("reports/s/index.html"), true),
+        (read("reports/s/report.html"), true),
         (read("reports/s/summary.json"), false),
         (read("j.xml"), false),
         (said(&dir, 0, "run s.toml --json --no-report"), false),
@@ -43,7 +43,7 @@ fn hosts_on_no_side_and_a_load_without_cpu_time_are_named_in_every_output() {
         (said(&dir, 0, "replay s.toml --seed 1"), true),
         (said(&dir, 0, "sweep s.toml --grid work[0].rate=100,5000 --out sweep"), true),
         (said(&dir, 0, "merge sweep --out merged"), false),
-        (read("merged/index.html"), true),
+        (read("merged/report.html"), true),
         (said(&dir, 0, "compare s.toml --set-a work[0].rate=100 --no-report"), true),
         (said(&dir, 0, "tune s.toml --vary suspicion_mult=5 --confirm 2"), true),
     ] {

@@ -274,6 +274,7 @@ fn roles_are_resolved_when_a_fault_begins() {
         r#"nodes = 4
         servers = 3
         duration = "60s"
+        start = "cold"
         work = [{ at = "0s", put = "a", every = "200ms" }]
         fault = [
           { at = "0s", for = "1s", pause = "leader" },
