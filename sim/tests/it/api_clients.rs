@@ -16,10 +16,10 @@ const SEEDS: u64 = 30;
 fn each_planted_bug_violates_its_invariant_and_the_same_run_passes_without_it() {
     let bugs = [
         ("txn_without_rollback", 1, "api_model"),
-        ("renews_without_majority", 1, "api_model"),
-        ("ignores_max_stale", 1, "staleness"),
+        ("renews_without_majority", 4, "api_model"),
+        ("ignores_max_stale", 2, "staleness"),
         ("sessions_never_expire", 1, "sessions"),
-        ("restore_keeps_session_timers", 5, "sessions"),
+        ("restore_keeps_session_timers", 8, "sessions"),
         ("delete_wakes_nobody", 1, "wakeups"),
     ];
     bugs.par_iter().for_each(|&(name, seed, invariant)| {

@@ -31,7 +31,7 @@ fn the_swarm_finds_a_lost_and_a_repeated_delta() {
             || run_text(&generated.document.render(), seed, "views").expect("a valid scenario");
         generated.labels.contains("servers") && run().failure("views").is_some()
     };
-    for (name, seed) in [("loses_delta", 1), ("repeats_delta", 5)] {
+    for (name, seed) in [("loses_delta", 5), ("repeats_delta", 5)] {
         campaign::pinned(name, seed, 1..=200, |seed| fails(seed, Some(name)).then_some(()));
         assert!(!fails(seed, None), "{name}, seed {seed}");
     }

@@ -4,7 +4,7 @@
 //! time. The checkers thus see every step, and no figure counts one. The agents' clocks keep that head start for the whole run.
 
 use uwasa_consul_core::agent::Input;
-use uwasa_sim_scenario::{Nanos, Scenario, Servers, Start};
+use uwasa_sim_scenario::{Latency, Nanos, Scenario, Servers, Start};
 
 use super::host::Task;
 use super::{Cluster, Context, Event, SECOND};
@@ -14,7 +14,34 @@ const TICKS: Nanos = 20;
 
 /// Long enough for the bootstrap, an election with a split vote, and one retry of anti-entropy.
 pub(super) fn head_start(scenario: &Scenario, plan: &Servers) -> Nanos {
-    if matches!(scenario.start, Start::Warm) { 6 * plan.election + 4 * SECOND } else { 0 }
+    let is_warm = matches!(scenario.start, Start::Warm) && can_elect(scenario, plan);
+    if is_warm { 6 * plan.election + 4 * SECOND } else { 0 }
+}
+
+/// Whether some server usually gets the votes of a majority within the election timeout. If none does, a leader from before the run
+/// would hide that this cluster cannot elect one, so the servers must bootstrap in the run.
+fn can_elect(scenario: &Scenario, plan: &Servers) -> bool {
+    let (network, servers) = (&scenario.network, &scenario.nodes[..plan.count as usize]);
+    let delay = |from: u16, to: u16| {
+        let link = &network.links[usize::from(from) * network.regions.len() + usize::from(to)];
+        let mostly_loses = link.stream_loss && link.loss_ppm >= 500_000;
+        if mostly_loses { plan.election } else { median(&link.latency) + link.jitter / 2 }
+    };
+    servers.iter().any(|candidate| {
+        let voters = servers.iter().filter(|voter| {
+            let (here, there) = (candidate.region, voter.region);
+            voter.name == candidate.name
+                || delay(here, there) + delay(there, here) + 2 * median(&plan.sync) < plan.election
+        });
+        2 * voters.count() > servers.len()
+    })
+}
+
+const fn median(latency: &Latency) -> Nanos {
+    match *latency {
+        Latency::Constant(time) | Latency::LogNormal { median: time, .. } => time,
+        Latency::Uniform { low, high } => low.midpoint(high),
+    }
 }
 
 impl Cluster {
