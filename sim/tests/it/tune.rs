@@ -180,8 +180,9 @@ fn a_cluster_that_answers_nothing_does_not_pass() {
     let dir = with("dead", LEADER_DIES);
     // Without a leader, Raft sends next to nothing.
     let goal = "--set expect=[{figure={name='raft_bytes_per_second',at_most='100B/s'}}]";
-    let command =
-        format!("tune s.toml {goal} --set fault=[] --vary servers.election=60s --seeds 1");
+    let command = format!(
+        "tune s.toml {goal} --set fault=[] --set start=cold --vary servers.election=60s --seeds 1"
+    );
     has(&said(&dir, 1, &command), &["These conflict", "the clients get answers"]);
 }
 
@@ -189,7 +190,9 @@ fn a_cluster_that_answers_nothing_does_not_pass() {
 fn a_cluster_that_answered_nothing_from_the_start_passes_only_with_a_warning() {
     let dir = with("silent", LEADER_DIES);
     let goal = "--set expect=[{figure={name='raft_bytes_per_second',at_most='100kB/s'}}]";
-    let tune = format!("tune s.toml {goal} --set fault=[] --seeds 1 --confirm 1 --out out");
+    let tune = format!(
+        "tune s.toml {goal} --set fault=[] --set start=cold --seeds 1 --confirm 1 --out out"
+    );
     let warning = "Some kind of request is never answered in 1 of 1 seed.";
     has(&said(&dir, 0, &format!("{tune} --set servers.election=60s")), &[warning]);
     has(&read(&dir, "out/report.html"), &[warning]);

@@ -7,7 +7,7 @@ use crate::{NodeIndex, Role};
 
 impl FaultKind {
     /// All its lists of nodes.
-    pub(super) fn lists(&mut self) -> Vec<&mut Vec<NodeIndex>> {
+    pub(crate) fn lists(&mut self) -> Vec<&mut Vec<NodeIndex>> {
         match self {
             Self::Crash { nodes }
             | Self::Restart { nodes, .. }
