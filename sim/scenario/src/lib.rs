@@ -9,9 +9,13 @@
     reason = "an internal crate, whose items are public only for the other crates of the workspace"
 )]
 
+mod amount;
 mod arrivals;
+mod caveats;
+mod churn;
 mod command;
 pub mod config_files;
+mod consul_settings;
 mod document;
 mod draws;
 mod expect;
@@ -29,7 +33,9 @@ mod nodes;
 mod objective;
 mod parse;
 mod peers;
+mod picker;
 mod problem;
+mod regions;
 mod retired;
 mod sampling;
 mod scenario;
@@ -38,6 +44,7 @@ mod select;
 mod servers;
 mod settings;
 mod short_names;
+mod sides;
 mod source;
 mod spec;
 mod stand_ins;
@@ -56,6 +63,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};
 pub use uwasa_sim_base::{Nanos, NodeIndex};
 
+pub use caveats::{Caveat, Topic};
 pub use command::{Command, one_line};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub use file::FOLDER;
