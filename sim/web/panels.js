@@ -54,7 +54,7 @@ function servers(frame) {
 
 function status() {
   const { result, isStopped, scenario } = state;
-  if (result) return `Trace hash ${result.hash}.${result.problems.length ? "" : " No check failed."}`;
+  if (result) return `The cluster ended ${result.ended}. Trace hash ${result.hash}.${result.problems.length ? "" : " No check failed."}`;
   return `${isStopped ? "Stopped at" : "Computed"} ${seconds(Math.max(0, horizon()), 1)} of ${seconds(scenario.duration, 1)}.`;
 }
 
@@ -77,7 +77,8 @@ export function drawPanels(frame) {
   setText("status", status());
   setText("stop", hasWork() && !isComputing() ? "Continue" : "Stop");
   byId("stop").ariaDisabled = String(!hasWork() && !isComputing());
-  if (isStale("result", state.result)) byId("problems").replaceChildren(...(state.result?.problems ?? []).map(it => h("li", {}, it)));
+  const problems = state.result ? [...(state.result.outage ? [state.result.outage] : []), ...state.result.problems] : [];
+  if (isStale("result", state.result)) byId("problems").replaceChildren(...problems.map(it => h("li", {}, it)));
   setText("answer-title", `Why, at ${seconds(state.whyAt)}?`);
   if (isStale("why", state.why)) drawAnswer();
 }

@@ -30,7 +30,7 @@
  */
 
 /** @typedef {[at: number, node: number, field: number, value: number]} Change */
-/** @typedef {{hash: string, problems: string[]}} Result */
+/** @typedef {{hash: string, outage: string | null, ended: string, problems: string[]}} Result */
 /** @typedef {{horizon: number | null, truth: Change[], view: Change[], events: string[], result: Result | null}} News */
 
 /**

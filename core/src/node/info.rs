@@ -82,6 +82,13 @@ impl Node {
         self.serf.lost_in_mass_failure(&self.swim, pool)
     }
 
+    /// The most messages that one of its broadcast queues has held: that for member states, intents, events or queries.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn deepest_queue(&self) -> usize {
+        self.swim.facts().deepest().max(self.serf.outgoing.deepest())
+    }
+
     /// The statistics that `serf info` shows.
     #[must_use]
     pub fn info(&self) -> Info {

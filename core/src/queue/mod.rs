@@ -61,6 +61,8 @@ pub(crate) struct BroadcastQueue<T> {
     store: Store<T>,
     by_subject: PagedMap<Key>,
     len: usize,
+    /// The largest `len` so far.
+    deepest: usize,
     last_id: u64,
     /// Broadcasts somebody waits for, and those of them that are not queued any more. Mostly empty.
     watched: SmallVec<[Ticket; 1]>,
@@ -74,6 +76,7 @@ impl<T> Default for BroadcastQueue<T> {
             store: Store::default(),
             by_subject: PagedMap::default(),
             len: 0,
+            deepest: 0,
             last_id: 0,
             watched: SmallVec::new(),
             released: SmallVec::new(),
@@ -86,6 +89,11 @@ impl<T> BroadcastQueue<T> {
     /// Queued broadcasts.
     pub(crate) fn len(&self) -> usize {
         self.len
+    }
+
+    /// The most broadcasts that were queued at one time.
+    pub(crate) fn deepest(&self) -> usize {
+        self.deepest
     }
 
     /// Whether nothing is queued.
@@ -125,6 +133,7 @@ impl<T> BroadcastQueue<T> {
             self.release(id);
         } else {
             self.len += 1;
+            self.deepest = self.deepest.max(self.len);
         }
         Ticket(id)
     }

@@ -194,6 +194,11 @@ impl Outgoing {
         intents.ripen_all();
     }
 
+    /// The most messages that one of the queues has held.
+    pub(crate) fn deepest(&self) -> usize {
+        self.queues.iter().map(BroadcastQueue::deepest).max().unwrap_or(0)
+    }
+
     /// Stops watching an intent.
     pub(crate) fn unwatch_intent(&mut self, ticket: Ticket) {
         self.queues[QueueKind::Intent as usize].unwatch(ticket);

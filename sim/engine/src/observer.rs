@@ -122,13 +122,15 @@ pub struct JoinStep {
 #[derive(Clone, Copy)]
 pub struct Sent {
     pub host: NodeIndex,
+    /// `None`: no host has the address.
+    pub to: Option<NodeIndex>,
     pub protocol: Protocol,
     pub bytes: usize,
 }
 
 impl Sent {
-    pub(super) const fn gossip(host: NodeIndex, bytes: usize) -> Self {
-        Self { host, protocol: Protocol::Gossip, bytes }
+    pub(super) const fn gossip(host: NodeIndex, to: Option<NodeIndex>, bytes: usize) -> Self {
+        Self { host, to, protocol: Protocol::Gossip, bytes }
     }
 }
 

@@ -89,6 +89,9 @@ pub struct Totals {
     /// Votes about names.
     #[serde(skip_serializing_if = "is_zero")]
     pub conflict_votes: u64,
+    /// The most messages that one broadcast queue of one node has held. It is no counter, so [`Totals::add`] leaves it out.
+    #[serde(skip)]
+    pub deepest_queue: usize,
 }
 
 impl Totals {
@@ -115,7 +118,7 @@ impl Totals {
     fn all_mut(&mut self) -> [&mut u64; 34] {
         macro_rules! each {
             ($($counter:ident),* $(,)?) => {{
-                let Self { $($counter),* } = self;
+                let Self { deepest_queue: _, $($counter),* } = self;
                 [$($counter),*]
             }};
         }

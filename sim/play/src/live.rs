@@ -8,6 +8,8 @@ use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::{Nanos, Spec};
+use uwasa_sim_summary::Ending;
+use uwasa_sim_summary::figures::named;
 
 use super::inquiry::Question;
 use super::tape::SharedTape;
@@ -59,7 +61,7 @@ impl Live {
         }
         limits::check_progress(self.steps, self.tapes.iter().map(|it| it.lock().records).sum())?;
         self.steps += budget;
-        self.running.with_dependent_mut(|_, unfinished| {
+        self.running.with_dependent_mut(|spec, unfinished| {
             let Some(simulation) = unfinished else { return };
             while let Some(at) = self.samples.pop_if(|at| simulation.run_within(*at, &mut budget)) {
                 for (tape, world) in self.tapes.iter().zip(simulation.worlds()) {
@@ -68,7 +70,7 @@ impl Live {
                 self.horizon = Some(at);
             }
             if let Some(simulation) = unfinished.take_if(|_| self.samples.is_empty()) {
-                self.result = verdict(&simulation.finish());
+                self.result = verdict(spec, &simulation.finish());
             }
         });
         Ok(())
@@ -111,7 +113,7 @@ impl Live {
     }
 }
 
-fn verdict(run: &Run) -> Value {
+fn verdict(spec: &Spec, run: &Run) -> Value {
     let result = &run.root();
     let mut problems = Vec::new();
     for invariant in &result.invariants {
@@ -123,5 +125,7 @@ fn verdict(run: &Run) -> Value {
     for verdict in result.verdicts.iter().filter(|it| !it.held) {
         problems.push(format!("Expectation missed: {}", verdict.measured));
     }
-    json!({ "hash": format!("{:016x}", result.trace_hash), "problems": problems })
+    let ending = Ending::from_iter([named(&run.figures(spec))]);
+    let hash = format!("{:016x}", result.trace_hash);
+    json!({ "hash": hash, "outage": ending.outages(), "ended": ending.in_words(), "problems": problems })
 }

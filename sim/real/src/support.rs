@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use toml::{Table, Value};
 use uwasa_core::config::settings::Setting;
 use uwasa_core::trace::{MemberState, MemberStatus};
-use uwasa_sim_engine::results::real::HIDDEN_METRICS;
+use uwasa_sim_scenario::figures::INSIDE;
 use uwasa_sim_scenario::{Effect, ExpectKind, OnDisk, Scenario, Spec};
 
 use crate::program::Program;
@@ -136,8 +136,9 @@ impl Review {
     fn expectations(&mut self, scenario: &Scenario) {
         let inside =
             scenario.expects.iter().filter_map(|it| Some((it.line, needs_inside(&it.kind)?)));
-        let figures = scenario.expects.iter().filter_map(|it| Some((it.line, it.figure()?.name)));
-        let hidden = figures.filter(|(_, name)| HIDDEN_METRICS.iter().any(|it| it.key == *name));
+        let figures =
+            scenario.expects.iter().filter_map(|it| Some((it.line, it.figure()?.name.metric)));
+        let hidden = figures.filter(|it| it.1.is(INSIDE)).map(|(line, it)| (line, it.key));
         let traffic = scenario.servers().into_iter().flat_map(|it| &it.traffic_bounds);
         for (line, name) in inside.chain(hidden).chain(traffic.map(|it| (it.line, "traffic"))) {
             let remedy = "remove this expectation, or all with --set 'expect=[]'";

@@ -4,17 +4,19 @@ use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
 use uwasa_sim_base::{counted, grouped, reached, seconds, trimmed};
+use uwasa_sim_engine::results::cut_events::Fate;
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, CONVERGED_AT, Metric, RECOVERY, RTT_ERROR, Unit, is_repaired,
+    BYTE_RATE, FORMED_AT, KNOWN_FIRST, KNOWN_T100, MEMBERS_MISSING, Metric, RECOVERY, RTT_ERROR,
+    Subject, Unit, is_repaired,
 };
-use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_scenario::{ExpectKind, FaultKind, Nanos, Scenario, Start, named};
 use uwasa_sim_summary::PoolSummary;
 
 use super::events::{Sending, sendings};
-use super::missing::{self, Returns, unlisted};
+use super::missing::{self, Returns};
 use super::split_checks::splits;
 use super::tables::figure;
 use super::wrong_verdicts::WrongVerdicts;
@@ -148,7 +150,7 @@ pub(super) fn all(pool: &PoolSummary<'_>) -> Vec<Answer> {
 fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
     let recovery = of_metric(pool, RECOVERY, "until the cluster converged after the last fault");
     match topic {
-        Topic::Servers => pool.writes.as_ref().map(writes::answers).unwrap_or_default(),
+        Topic::Servers => writes::answers(pool),
         Topic::Rolling => {
             let noticed = pool.results.iter().any(|it| !it.departures.is_empty());
             let noticed = noticed.then(|| departures(pool).into_iter().next()).flatten();
@@ -173,7 +175,7 @@ fn about(topic: Topic, pool: &PoolSummary<'_>) -> Vec<Answer> {
                 .chain(first)
                 .chain(recovery)
                 .chain(last)
-                .chain([unseen(pool)])
+                .chain(unseen(pool))
                 .collect()
         }
         Topic::Event => events(pool),
@@ -213,10 +215,16 @@ fn events(pool: &PoolSummary<'_>) -> Vec<Answer> {
         _ => ("an event".to_owned(), "events"),
     };
     let sendings = sendings(pool);
-    let limit =
-        if sendings.iter().any(|it| it.is_held_back) { ", as far as the cut allowed" } else { "" };
+    let limit = if sendings.iter().any(|it| it.fate == Fate::HeldBack) {
+        ", as far as the cut allowed"
+    } else {
+        ""
+    };
     let after = |permille, who: &str| {
-        let times = Quantiles::of(sendings.iter().map(|it| it.time(permille).map(seconds)));
+        // An event that is still travelling has no time yet, which is not "never".
+        let timed_ones =
+            sendings.iter().filter(|it| it.fate != Fate::Travelling || it.time(permille).is_some());
+        let times = Quantiles::of(timed_ones.map(|it| it.time(permille).map(seconds)));
         timed(&times, format!("until {who} received {event}{limit}"), things)
     };
     if sendings.iter().any(|it| it.event.coalescing.is_some()) {
@@ -253,11 +261,9 @@ fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
         _ => "a leaving node".to_owned(),
     };
     let (state, things) = if kind == "crash" { ("failed", "crashes") } else { ("left", "leaves") };
-    let over = |pick: fn(&Departure) -> Option<Nanos>| {
-        Quantiles::of(of_kind().map(|it| pick(it).map(seconds)))
-    };
-    let all = over(|it| reached(&it.delays, it.observers, 1_000));
-    let first = over(|it| it.delays.first().copied());
+    let subject = if kind == "crash" { Subject::Crash } else { Subject::Leave };
+    let [all, first] =
+        [KNOWN_T100, KNOWN_FIRST].map(|it| pool.over_all(&subject, it).quantiles().clone());
     vec![
         timed(&all, format!("until every live node saw {who} as {state}"), things),
         wrong_verdicts(pool),
@@ -280,13 +286,10 @@ fn queries(pool: &PoolSummary<'_>) -> Vec<Answer> {
 }
 
 fn quiet(pool: &PoolSummary<'_>) -> Vec<Answer> {
-    let converged = of_metric(pool, CONVERGED_AT, "until the cluster first converged");
-    let rtt_error =
-        of_metric(pool, RTT_ERROR, "RTT estimation error (median pair, end of the run)");
     let answers = [
-        converged.filter(|_| matches!(pool.scenario.start, Start::Cold { .. })),
+        of_metric(pool, FORMED_AT, "until the cluster first converged"),
         of_metric(pool, BYTE_RATE, "sent by the average node"),
-        rtt_error.filter(|_| pool.outcome.coordinates.is_some()),
+        of_metric(pool, RTT_ERROR, "RTT estimation error (median pair, end of the run)"),
     ];
     answers.into_iter().flatten().chain([wrong_verdicts(pool)]).collect()
 }
@@ -324,19 +327,10 @@ fn away(pool: &PoolSummary<'_>) -> Answer {
     Answer { value, label: "down at the same time, at most".into(), note }
 }
 
-/// How many running members the average list lacked in the worst moment from the first fault on.
-fn unseen(pool: &PoolSummary<'_>) -> Answer {
-    let first = pool.scenario.faults.iter().map(|fault| fault.at).min().unwrap_or(0);
-    let worst = pool.results.iter().filter(|it| !it.convergence.is_empty()).map(|result| {
-        // A seed that draws its own faults may have its first one earlier.
-        let formed = result.converged_at.filter(|_| pool.scenario.draws_per_seed());
-        let first = formed.map_or(first, |it| it.min(first));
-        let after = result.convergence.iter().filter(|point| point.at >= first);
-        Some(after.map(unlisted).fold(0.0, f64::max))
-    });
-    let label = "live members missing from the average member list, at worst".to_owned();
-    let (value, note) = spread(&Quantiles::of(worst), 1, "", "runs");
-    Answer { value: value.trim_end_matches(".0").to_owned(), label, note }
+fn unseen(pool: &PoolSummary<'_>) -> Option<Answer> {
+    let label = "live members missing from the average member list, at worst";
+    let (value, note) = spread(&pool.quantiles(MEMBERS_MISSING)?, 1, "", "runs");
+    Some(Answer::new(value.trim_end_matches(".0"), label, note))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{grouped, reached, seconds};
+use uwasa_sim_engine::results::cut_events::{Fate, fates};
 use uwasa_sim_engine::results::metrics::EventSpread;
 use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_scenario::Nanos;
@@ -10,8 +11,7 @@ use uwasa_sim_summary::PoolSummary;
 /// One event of one seed.
 pub(super) struct Sending<'a> {
     pub(super) event: &'a EventSpread,
-    /// At the end of the run, only a cut kept it from the nodes that lacked it.
-    pub(super) is_held_back: bool,
+    pub(super) fate: Fate,
 }
 
 impl Sending<'_> {
@@ -35,40 +35,29 @@ impl Sending<'_> {
     }
 
     fn share_of(&self, delays: &[Nanos], permille: u32) -> Option<Nanos> {
-        let this_side = u32::try_from(delays.len()).ok().filter(|_| self.is_held_back);
+        let this_side = u32::try_from(delays.len()).ok().filter(|_| self.fate == Fate::HeldBack);
         reached(delays, this_side.unwrap_or(self.event.audience), permille)
     }
 }
 
 /// Seed by seed, in order of sending.
 pub(super) fn sendings<'a>(pool: &'a PoolSummary<'_>) -> Vec<Sending<'a>> {
-    let mut all = Vec::new();
-    for result in &pool.results {
-        let membership = &result.membership;
-        for (index, event) in result.events.iter().enumerate() {
-            // An event that did not cross while the network was whole is lost, whichever cut comes later.
-            let mut repairs =
-                membership.splits.iter().flat_map(|it| it.cuts.iter().skip(1).step_by(2));
-            let could_cross =
-                repairs.any(|at| (event.sent_at..pool.scenario.duration).contains(at));
-            let is_held_back = !could_cross && membership.held_back.get(index) == Some(&true);
-            all.push(Sending { event, is_held_back });
-        }
-    }
-    all
+    let all = pool.results.iter().flat_map(|it| it.events.iter().zip(fates(pool.scenario, it)));
+    all.map(|(event, fate)| Sending { event, fate }).collect()
 }
 
 /// The events of one name.
 pub(super) struct Named<'a> {
     pub(super) name: &'a str,
-    /// Of those that no cut holds back: the time until all live nodes had them.
+    /// Of those that have arrived or are lost: the time until all live nodes had them.
     times: Statistic,
-    /// Of the others: the time until they had come as far as they could.
+    /// Of those that a cut holds back: the time until they had come as far as they could.
     held_back: Statistic,
     /// Of the coalesced ones: the time until the nodes had run their handlers.
     handlers: Statistic,
     /// How many of them a newer event has replaced on some node.
     replaced: usize,
+    pub(super) travelling: usize,
     hides_receipt: bool,
 }
 
@@ -93,8 +82,12 @@ impl Named<'_> {
     /// The time of the events that no cut holds back is given if there are more than `least`.
     fn words(&self, least: usize) -> String {
         let [free, held] = [&self.times, &self.held_back].map(|it| it.quantiles().seeds);
-        let [sent, lost] = [free + held, self.lost()].map(|it| grouped(it as u64));
+        let [sent, lost] =
+            [free + held + self.travelling, self.lost()].map(|it| grouped(it as u64));
         let mut text = format!("{sent} sent, {lost} lost");
+        if self.travelling > 0 {
+            text += &format!(", {} still travelling at the end", grouped(self.travelling as u64));
+        }
         if self.replaced > 0 {
             text += &format!(", {} replaced by a newer one", grouped(self.replaced as u64));
         }
@@ -120,10 +113,11 @@ pub(super) fn by_name<'a>(pool: &'a PoolSummary<'_>) -> Vec<Named<'a>> {
     events.order_by_key(|(index, it)| (it.event.name.as_str(), *index));
     let mut all = Vec::new();
     for same in events.chunk_by(|one, other| one.1.event.name == other.1.event.name) {
-        let [times, held_back] = [false, true].map(|is_held_back| {
-            let chosen = same.iter().filter(|(_, it)| it.is_held_back == is_held_back);
-            Statistic::of(&mut chosen.map(|(_, it)| it.time(1_000).map(seconds).into()))
-        });
+        let [times, held_back] =
+            [&[Fate::Arrived, Fate::Lost][..], &[Fate::HeldBack]].map(|fates| {
+                let chosen = same.iter().filter(|(_, it)| fates.contains(&it.fate));
+                Statistic::of(&mut chosen.map(|(_, it)| it.time(1_000).map(seconds).into()))
+            });
         let coalesced =
             || same.iter().filter_map(|(_, it)| Some((it, it.event.coalescing.as_ref()?)));
         let named = Named {
@@ -134,6 +128,7 @@ pub(super) fn by_name<'a>(pool: &'a PoolSummary<'_>) -> Vec<Named<'a>> {
                 &mut coalesced().map(|it| it.0.time_to_handlers(1_000).map(seconds).into()),
             ),
             replaced: coalesced().filter(|it| it.1.replaced > 0).count(),
+            travelling: same.iter().filter(|it| it.1.fate == Fate::Travelling).count(),
             hides_receipt: same.iter().all(|(_, it)| it.hides_receipt()),
         };
         all.push((same[0].0, named));

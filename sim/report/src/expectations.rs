@@ -1,14 +1,14 @@
 //! What each expectation is about, which decides the unit of its figure and the chart that shows it.
 
-use uwasa_sim_base::{seconds, thousands, trimmed};
-use uwasa_sim_engine::results::metric_table::{Metric, Unit};
+use uwasa_sim_base::seconds;
+use uwasa_sim_engine::results::metric_table::Unit;
 use uwasa_sim_scenario::{
     Expect, ExpectKind, FigureBound, Objective, Scenario, TrafficBound, WritesAgain,
 };
 use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::figures::NO_DATA;
+pub use uwasa_sim_summary::figures::brief;
 use uwasa_sim_summary::outcome::ExpectOutcome;
-
-const NO_DATA: &str = "no data";
 
 /// An `[[expect]]` block of any kind.
 #[derive(Clone, Copy)]
@@ -51,7 +51,7 @@ impl<'a> Subject<'a> {
             Self::Gossip(_) | Self::Failover(_) => Unit::Seconds,
             Self::Objective(it) => Unit::of(it.measure),
             Self::Traffic(_) => Unit::BytesPerSecond,
-            Self::Figure(_, it) => Metric::named(it.name).unit,
+            Self::Figure(_, it) => it.name.metric.unit,
         }
     }
 
@@ -148,47 +148,5 @@ impl<'a> Subject<'a> {
     /// Its figure in few characters. An outage without a value either had no sample, or did not end.
     pub(super) fn in_brief(self, value: Option<f64>, lacks_sample: bool) -> String {
         if value.is_none() && lacks_sample { NO_DATA.into() } else { brief(value, self.unit()) }
-    }
-}
-
-/// A figure in few characters: `3 ms`, `13.5 s`, `34 kB/s`, `never`.
-pub fn brief(value: Option<f64>, unit: Unit) -> String {
-    let Some(value) = value else {
-        return match unit {
-            Unit::Duration => "no end",
-            Unit::Latency | Unit::Share | Unit::Count => NO_DATA,
-            Unit::Seconds | Unit::Mean | Unit::Percent | Unit::PerSecond | Unit::BytesPerSecond => {
-                "never"
-            }
-        }
-        .into();
-    };
-    match unit {
-        Unit::Seconds | Unit::Duration | Unit::Latency => match value {
-            0.0 => "0 s".into(),
-            ..0.000_95 => format!("{} ms", trimmed(1e3 * value, 2)),
-            ..0.999_5 => format!("{:.0} ms", 1e3 * value),
-            ..9.995 => format!("{value:.2} s"),
-            _ => format!("{} s", thousands(value, 1)),
-        },
-        Unit::Share => format!("{} %", trimmed(100.0 * value, 2)),
-        Unit::BytesPerSecond if value >= 1e6 => format!("{} MB/s", trimmed(value / 1e6, 1)),
-        Unit::BytesPerSecond if value >= 1e4 => format!("{} kB/s", trimmed(value / 1e3, 1)),
-        Unit::Count | Unit::Mean | Unit::Percent | Unit::PerSecond | Unit::BytesPerSecond => {
-            thousands(value, unit.decimals()) + unit.suffix()
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_time_keeps_its_significant_digits() {
-        let times =
-            [0.0, 0.000_4, 0.003, 0.999_9, 3.2, 13.47].map(|it| brief(Some(it), Unit::Seconds));
-        assert_eq!(times, ["0 s", "0.4 ms", "3 ms", "1.00 s", "3.20 s", "13.5 s"]);
-        assert_eq!(brief(None, Unit::Latency), "no data");
     }
 }

@@ -26,6 +26,7 @@ pub(super) fn index(summary: &Summary<'_>) -> Result<Vec<u8>, serde_json::Error>
     serde_json::to_vec_pretty(&json!({
         "schema": 1,
         "scenario": {"name": pool.name, "title": pool.title, "file": portable(pool), "config_hash": outcome.config_hash},
+        "ended": summary.ending(),
         "met": outcome.met,
         "seeds": outcome.seeds,
         "invariants": outcome.invariants,
@@ -45,6 +46,7 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
     let (seeds, time) = (counted(outcome.seeds.len(), "seed"), trimmed(seconds(pool.duration), 3));
     page.element("span class=\"none\"", &format!("{seeds}, {time} s of virtual time each"));
     page.raw("</p>\n");
+    first::ending(&mut page, &summary.ending());
     if let Some((pool, missed)) =
         summary.datacenters.iter().find_map(|it| Some((it, Missed::first(it)?)))
         && outcome.invariants.iter().all(|it| it.fail == 0)

@@ -2,7 +2,7 @@
 
 use uwasa_sim_base::{counted, seconds, trimmed};
 use uwasa_sim_scenario::short;
-use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::{Ending, PoolSummary};
 
 use super::answers::{self, Topic};
 use super::canvas::{self, Size};
@@ -91,6 +91,7 @@ pub(super) fn screen(
     verdict(page, pool, std::slice::from_ref(pool));
     let missed = Missed::first(pool);
     status(page, pool, configuration);
+    ending(page, &pool.ending());
     missed.iter().for_each(|it| it.statement(page, ""));
     missed_under_serf(page, pool);
     if zones::measured(pool).is_some() {
@@ -128,6 +129,16 @@ pub(super) fn screen(
         scenario.config_hash
     );
     page.element("p class=\"none\"", &setting);
+}
+
+/// The outages that have not ended, and the state in which the cluster ended. They come before all results.
+pub fn ending(page: &mut Page, ending: &Ending) {
+    if let Some(text) = ending.outages() {
+        page.element("p class=\"warning miss\"", &text);
+    }
+    if ending.is_known() {
+        page.element("p class=\"ended\"", &format!("The cluster ended {}.", ending.in_words()));
+    }
 }
 
 /// Whether clients had no outage in the seed that is shown, or none that a fault caused.

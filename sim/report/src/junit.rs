@@ -11,6 +11,8 @@ pub struct Suite {
     pub name: String,
     /// Wall time.
     pub seconds: f64,
+    /// Names and values that are no verdicts, such as the state in which the cluster ended.
+    pub properties: Vec<(&'static str, String)>,
     pub cases: Vec<(String, Verdict)>,
 }
 
@@ -40,7 +42,12 @@ impl Verdict {
 
 impl Suite {
     pub fn single(name: &str, case: &str, verdict: Verdict) -> Self {
-        Self { name: name.into(), seconds: 0.0, cases: vec![(case.into(), verdict)] }
+        Self {
+            name: name.into(),
+            seconds: 0.0,
+            properties: Vec::new(),
+            cases: vec![(case.into(), verdict)],
+        }
     }
 
     /// A case for each expectation and invariant.
@@ -105,7 +112,10 @@ impl Suite {
             };
             cases = vec![("run".into(), Verdict::Error(text))];
         }
-        Self { name: outcome.scenario.clone(), seconds: outcome.timing.wall_s, cases }
+        let ending = summary.ending();
+        let outage = ending.outages().map(|it| ("outage", it));
+        let properties = outage.into_iter().chain([("ended", ending.in_words())]).collect();
+        Self { name: outcome.scenario.clone(), seconds: outcome.timing.wall_s, properties, cases }
     }
 }
 
@@ -115,6 +125,15 @@ pub fn document(suites: &[Suite]) -> String {
     for suite in suites {
         let class = escape(&suite.name);
         xml += &format!("  <testsuite name=\"{class}\" {}>\n", totals(std::slice::from_ref(suite)));
+        if !suite.properties.is_empty() {
+            let property = |(name, value): &(&str, String)| {
+                format!("<property name=\"{name}\" value=\"{}\"/>", escape(value))
+            };
+            xml += &format!(
+                "    <properties>{}</properties>\n",
+                String::from_iter(suite.properties.iter().map(property))
+            );
+        }
         for (name, verdict) in &suite.cases {
             let inner = verdict.element().map_or_else(String::new, |(tag, text)| {
                 let text = escape(text);

@@ -68,6 +68,7 @@ use uwasa_sim_engine::results::history::document::HistoryError;
 use uwasa_sim_summary::outcome::WriteFigures;
 use uwasa_sim_summary::{PoolSummary, Summary};
 
+pub use self::first::ending;
 pub use self::markup::Page;
 pub use self::rerun::Rerun;
 pub use self::summary::{SCHEMA, over_seeds, under_serf};

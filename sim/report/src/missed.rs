@@ -2,7 +2,7 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, percent, seconds};
-use uwasa_sim_engine::results::metric_table::{FALSE_FAILURES, Metric, SERVER_PEAK, Unit};
+use uwasa_sim_engine::results::metric_table::{FALSE_FAILURES, SERVER_PEAK, Unit};
 use uwasa_sim_scenario::{ExpectKind, Measure, Scale};
 use uwasa_sim_summary::PoolSummary;
 use uwasa_sim_summary::outcome::ExpectOutcome;
@@ -165,7 +165,7 @@ impl<'a> Missed<'a> {
     fn traffic(&self) -> Option<Figure> {
         let after = match self.subject {
             Subject::Traffic(it) => seconds(it.after),
-            Subject::Figure(_, it) if it.name == SERVER_PEAK.key => 0.0,
+            Subject::Figure(_, it) if it.name.metric == SERVER_PEAK => 0.0,
             Subject::Gossip(_)
             | Subject::Failover(_)
             | Subject::Objective(_)
@@ -229,7 +229,7 @@ impl<'a> Missed<'a> {
                 pool.results[seed].verdicts.get(index)?.at.map(seconds)
             }
             Subject::Traffic(it) => Some(it.peak(pool.server_peaks.get(seed)?) as f64),
-            Subject::Figure(_, it) => pool.values[seed].get(Metric::named(it.name)),
+            Subject::Figure(..) => pool.results[seed].bounded.get(&index)?.value(),
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, seconds, trimmed};
-use uwasa_sim_engine::results::metrics::{ConvergencePoint, SeedResult};
+use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_scenario::Nanos;
 use uwasa_sim_summary::PoolSummary;
 
@@ -69,12 +69,6 @@ impl<'a> Returns<'a> {
     }
 }
 
-/// How many running members the average running one does not have on its list.
-pub(super) fn unlisted(point: &ConvergencePoint) -> f64 {
-    let others = u32::try_from(point.live.saturating_sub(1)).unwrap_or(u32::MAX);
-    (1.0 - point.share) * f64::from(others)
-}
-
 /// How many of those that are away the average running member still has on its list, from each moment on.
 fn still_listed(returns: &Returns<'_>, result: &SeedResult) -> Vec<(f64, f64)> {
     let mut steps: Vec<(Nanos, f64)> = Vec::new();
@@ -125,7 +119,7 @@ pub(super) fn figure(facts: &Facts, pool: &PoolSummary<'_>, update: bool) -> Opt
         if update {
             return still_listed(&returns, it);
         }
-        it.convergence.iter().map(|point| (seconds(point.at), unlisted(point))).collect()
+        it.convergence.iter().map(|point| (seconds(point.at), point.unlisted())).collect()
     });
     let top = second.iter().chain(&gone).map(|(_, fan)| fan.high).fold(0.0, f64::max);
     let (mut curves, bands) = fan_curves(&second, known.len(), VERMILLION);

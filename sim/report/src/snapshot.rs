@@ -7,7 +7,10 @@ use similar::ChangeTag;
 use similar::algorithms::{Capture, Compact, Replace, myers};
 use uwasa_core::text::shown;
 use uwasa_sim_base::{counted, trimmed};
-use uwasa_sim_engine::results::metric_table::{BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk};
+use uwasa_sim_engine::results::metric_table::{
+    BYTE_RATE, EVENT_T100, FAILOVER, FALSE_FAILURES, KNOWN_T100, LEADERS, Metric, RECOVERY, Unit,
+    WRONG_VERDICTS, walk,
+};
 use uwasa_sim_engine::results::metrics::impact::Reading;
 use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_scenario::{Measure, in_zone};
@@ -33,6 +36,7 @@ pub fn text(summary: &Summary<'_>) -> String {
         format!("{SCENARIO}{}", outcome.scenario),
         format!("  verdict: {verdict} over {}", counted(outcome.seeds.len(), "seed")),
     ];
+    lines.push(format!("  ended: {}", summary.ending().state()));
     lines.extend(invariants(outcome).iter().map(|line| format!("  {line}")));
     lines.extend(
         summary
@@ -82,8 +86,8 @@ fn invariants(outcome: &Outcome) -> Vec<String> {
 fn figures(pool: &PoolSummary<'_>) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(writes) = &pool.writes {
-        lines.extend(figure("leader failover", &writes.writes_again_s, Unit::Seconds));
-        lines.extend(figure("terms with a leader", &writes.leaders, Unit::Count));
+        lines.extend(figure("leader failover", pool.over(FAILOVER).quantiles(), Unit::Seconds));
+        lines.extend(figure("terms with a leader", pool.over(LEADERS).quantiles(), Unit::Count));
         for zone in &writes.zones {
             lines.extend(
                 zone.readings
@@ -93,20 +97,16 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<String> {
             );
         }
     }
-    let Outcome { events, departures, .. } = &pool.outcome;
-    lines.extend(slowest("slowest event reaches all nodes", events.iter().map(|it| &it.t100)));
-    lines.extend(slowest(
-        "slowest crash or leave is known to all nodes",
-        departures.iter().map(|it| &it.t100),
-    ));
-    for metric in walk(&[RECOVERY, FALSE_FAILURES, BYTE_RATE]) {
+    lines.extend(slowest("slowest event reaches all nodes", pool, EVENT_T100));
+    lines.extend(slowest("slowest crash or leave is known to all nodes", pool, KNOWN_T100));
+    for metric in walk(&[RECOVERY, FALSE_FAILURES, WRONG_VERDICTS, BYTE_RATE]) {
         let (first, rest) = metric.label.split_at(1);
         let label = if rest.starts_with(char::is_lowercase) {
             first.to_lowercase() + rest
         } else {
             metric.label.into()
         };
-        lines.extend(figure(&label, metric.over(&pool.values).quantiles(), metric.unit));
+        lines.extend(figure(&label, pool.over(metric).quantiles(), metric.unit));
     }
     lines
 }
@@ -131,14 +131,16 @@ fn of_zone(zone: &str, measure: Measure, readings: &[Reading]) -> Option<Vec<Str
 }
 
 /// The greatest median, and the maximum over all.
-fn slowest<'a>(label: &str, times: impl Iterator<Item = &'a Quantiles>) -> Vec<String> {
+fn slowest(label: &str, pool: &PoolSummary<'_>, metric: &Metric) -> Vec<String> {
     let worse = |one: Option<f64>, other: Option<f64>| Some(one?.max(other?));
-    let all = times.cloned().reduce(|all, it| Quantiles {
-        seeds: all.seeds + it.seeds,
-        never: all.never + it.never,
-        median: worse(all.median, it.median),
-        max: worse(all.max, it.max),
-        ..all
+    let all = pool.occurrences(metric.kind).iter().map(|it| it.over(metric)).reduce(|all, it| {
+        Quantiles {
+            seeds: all.seeds + it.seeds,
+            never: all.never + it.never,
+            median: worse(all.median, it.median),
+            max: worse(all.max, it.max),
+            ..all
+        }
     });
     figure(label, &all.unwrap_or_default(), Unit::Seconds)
 }

@@ -1,21 +1,20 @@
 //! `summary.json`: every figure of one datacenter, over all seeds and for each.
 
-use std::collections::BTreeMap;
-
 use serde::{Serialize, Serializer};
-use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::{count, reached, seconds};
 use uwasa_sim_engine::check::sample_len;
 use uwasa_sim_engine::results::analytic;
 use uwasa_sim_engine::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, BYTES, CONVERGED_AT, FALSE_FAILURES, LAST_FAULT, Metric,
-    RECOVERY, walk,
+    self, EVENT_PACKETS, EVENT_RECEIVED, EVENT_T50, EVENT_T95, EVENT_T99, EVENT_T100, FAILOVER,
+    FIRST_SUSPICION, KNOWN_FIRST, KNOWN_T50, KNOWN_T100, Kind, LAST_FAULT, VERDICT,
 };
 use uwasa_sim_engine::results::metrics::impact::{self, Impact, LostLock};
 use uwasa_sim_engine::results::metrics::{
     CoordinateSample, Departure, EventSpread, Membership, QuerySpread, Replies, SeedResult, Totals,
 };
-use uwasa_sim_scenario::{Measure, Scenario};
+use uwasa_sim_engine::results::statistic::{Quantiles, Sample};
+use uwasa_sim_engine::results::values::Part;
+use uwasa_sim_scenario::Scenario;
 use uwasa_sim_summary::PoolSummary;
 use uwasa_sim_summary::outcome::RequestFigures;
 
@@ -67,6 +66,7 @@ pub(super) fn text(
             timers: if facts.aligned { "aligned" } else { "random" },
         },
         configuration [if !configuration.is_empty()]: configuration,
+        ended: pool.ending(),
         met: outcome.met,
         seeds: &outcome.seeds,
         expectations: Vec::from_iter(expects.enumerate().map(|(index, (it, place))| object! {
@@ -114,65 +114,82 @@ pub fn under_serf(pool: &PoolSummary<'_>, index: usize) -> Option<impl Serialize
 /// The figures over all seeds. `--json` prints them too.
 pub fn over_seeds(pool: &PoolSummary<'_>) -> impl Serialize {
     let last_fault = pool.values.iter().filter_map(|it| it.get(LAST_FAULT)).reduce(f64::max);
+    let last = |pick: fn(&CoordinateSample) -> Option<f64>| {
+        Quantiles::of(pool.results.iter().map(|it| pick(it.coordinates.last()?)))
+    };
     object! {
-        events: &pool.outcome.events,
-        departures: &pool.outcome.departures,
-        coordinates [if pool.outcome.coordinates.is_some()]: &pool.outcome.coordinates,
-        #[serde(flatten)]
-        first: Statistics(pool, vec![BYTE_RATE, FALSE_FAILURES, CONVERGED_AT, BY_HEALTHY, BY_DEGRADED]),
+        events: Vec::from_iter(pool.occurrences(Kind::Event).iter().map(|it| object! {
+            name: it.name,
+            index: it.index,
+            t50: it.over(EVENT_T50),
+            t95: it.over(EVENT_T95),
+            t99: it.over(EVENT_T99),
+            t100: it.over(EVENT_T100),
+            packets_per_node: it.over(EVENT_PACKETS),
+            coalesced [if it.is_coalesced()]: true,
+            received_t100 [if it.seeds[0].sample(EVENT_RECEIVED) != Sample::Absent]: it.over(EVENT_RECEIVED),
+        })),
+        departures: Vec::from_iter(pool.occurrences(Kind::Departure).iter().map(|it| object! {
+            node: it.name,
+            kind: it.kind,
+            index: it.index,
+            first_suspicion: it.over(FIRST_SUSPICION),
+            first: it.over(KNOWN_FIRST),
+            t50: it.over(KNOWN_T50),
+            t100: it.over(KNOWN_T100),
+        })),
+        coordinates [if pool.results.iter().any(|it| !it.coordinates.is_empty())]: object! {
+            error_p50: last(|it| Some(it.own.p50)),
+            error_p95: last(|it| Some(it.own.p95)),
+            cached_error_p50: last(|it| Some(it.cached?.p50)),
+        },
         last_fault_s [if last_fault.is_some()]: last_fault,
         #[serde(flatten)]
-        rest: Statistics(pool, walk(&[RECOVERY])),
+        figures: Statistics(pool),
+        writes_again_s [if pool.writes.is_some()]: pool.quantiles(FAILOVER).unwrap_or_default(),
         cluster_size: &pool.cluster_size,
         #[serde(flatten)]
         writes: &pool.writes,
     }
 }
 
-/// The quantiles of some metrics, by key.
-struct Statistics<'a>(&'a PoolSummary<'a>, Vec<&'static Metric>);
+/// The quantiles of the figures of the pool, by key.
+struct Statistics<'a>(&'a PoolSummary<'a>);
 
 impl Serialize for Statistics<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self(pool, metrics) = self;
-        serializer
-            .collect_map(metrics.iter().filter_map(|it| Some((it.json_key(), pool.quantiles(it)?))))
+        let all =
+            metric_table::of_kind(Kind::Pool).filter(|it| !it.is(VERDICT) && *it != LAST_FAULT);
+        serializer.collect_map(all.filter_map(|it| Some((it.json_key(), self.0.quantiles(it)?))))
     }
 }
 
 fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
-    let result = &pool.results[index];
-    let metrics = walk(&[CONVERGED_AT, BYTES, FALSE_FAILURES, RECOVERY, BY_HEALTHY, BY_DEGRADED]);
+    let (result, values) = (&pool.results[index], &pool.values[index]);
     object! {
         seed: result.seed,
         trace_hash [if pool.real.is_none()]: format!("{:016x}", result.trace_hash),
         #[serde(flatten)]
-        metrics: pool.values[index].select(&metrics),
+        figures: values.parts(Kind::Pool).next(),
         #[serde(flatten)]
         writes: pool.writes.as_ref().and_then(|it| it.seeds.get(index)).map(|it| object! {
             writes_again_s: Vec::from_iter(it.again.iter().map(|time| time.map(seconds))),
-            writes_acknowledged: it.acknowledged,
-            reads_answered: it.reads,
-            requests_unanswered: it.unanswered,
-            leaders: it.leaders,
-            zones: zones(pool.scenario, &it.impact),
+            zones: zones(pool.scenario, &it.impact, &Vec::from_iter(values.parts(Kind::Zone))),
             requests: RequestFigures::all(std::slice::from_ref(it)),
             locks_lost: locks(pool.scenario, &it.impact),
             lock_overlaps: super::overlaps::json(pool.scenario, &it.impact),
         }),
-        paused_verdicts [if !result.membership.paused_verdicts.is_empty()]:
-            result.membership.paused_verdicts.values().sum::<u64>(),
         false_failures_listed: Vec::from_iter(result.false_failures.iter().take(LISTED).map(|it| object! {
             at_s: seconds(it.at),
             observer: &it.observer,
             subject: &it.subject,
         })),
-        events: Vec::from_iter(result.events.iter().enumerate().map(|(at, it)| {
+        events: Vec::from_iter(result.events.iter().zip(values.parts(Kind::Event)).enumerate().map(|(at, it)| {
             let Membership { reachable, held_back, .. } = &result.membership;
             event(it, reachable.get(at).and_then(Option::as_ref), held_back.get(at) == Some(&true))
         })),
         queries [if !result.queries.is_empty()]: Vec::from_iter(result.queries.iter().map(query)),
-        departures: Vec::from_iter(result.departures.iter().map(departure)),
+        departures: Vec::from_iter(result.departures.iter().zip(values.parts(Kind::Departure)).map(departure)),
         coordinates [if !result.coordinates.is_empty()]: result.coordinates.last().map(rtt_errors),
         verdicts: &result.verdicts,
         notes: &result.notes,
@@ -202,8 +219,11 @@ fn model(facts: &Facts) -> Option<impl Serialize> {
     })
 }
 
-fn event(event: &EventSpread, reachable: Option<&Replies>, is_held_back: bool) -> impl Serialize {
-    let time = |permille| reached(&event.delays, event.audience, permille).map(seconds);
+fn event<'a>(
+    (event, figures): (&'a EventSpread, &'a Part),
+    reachable: Option<&Replies>,
+    is_held_back: bool,
+) -> impl Serialize {
     object! {
         name: &event.name,
         from: &event.from,
@@ -217,14 +237,10 @@ fn event(event: &EventSpread, reachable: Option<&Replies>, is_held_back: bool) -
         }),
         held_back [if is_held_back]: true,
         by_push_pull: event.by_push_pull,
-        packets_per_node: event.packets_per_node,
-        t50_s: time(500),
-        t95_s: time(950),
-        t99_s: time(990),
-        t100_s: time(1_000),
+        #[serde(flatten)]
+        figures: figures,
         coalesced [if event.coalescing.is_some()]: event.coalescing.as_ref().map(|it| object! {
-            received_t100_s [if it.received.is_some()]:
-                it.received.as_ref().and_then(|it| reached(it, event.audience, 1_000)).map(seconds),
+            received_t100_s [if it.received.is_some()]: figures.sample(EVENT_RECEIVED).value(),
             replaced: it.replaced,
         }),
     }
@@ -266,18 +282,15 @@ fn rtt_errors(sample: &CoordinateSample) -> impl Serialize {
     }
 }
 
-fn departure(departure: &Departure) -> impl Serialize {
-    let time = |permille| reached(&departure.delays, departure.observers, permille).map(seconds);
+fn departure<'a>((departure, figures): (&'a Departure, &'a Part)) -> impl Serialize {
     object! {
         node: &departure.node,
         kind: departure.kind,
         at_s: seconds(departure.at),
         observers: departure.observers,
         marked: departure.delays.len(),
-        first_suspicion_s: departure.first_suspicion.map(seconds),
-        first_s: departure.delays.first().copied().map(seconds),
-        t50_s: time(500),
-        t100_s: time(1_000),
+        #[serde(flatten)]
+        figures: figures,
     }
 }
 
@@ -290,7 +303,11 @@ pub(super) fn total(results: &[SeedResult]) -> Totals {
     sum
 }
 
-fn zones(scenario: &Scenario, impact: &Impact) -> Vec<impl Serialize> {
+fn zones<'a>(
+    scenario: &Scenario,
+    impact: &Impact,
+    parts: &[&'a Part],
+) -> Vec<impl Serialize + use<'a>> {
     let host = |host| scenario.node_name(host).to_owned();
     let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let outage = |it: &impact::Outage| {
@@ -307,17 +324,20 @@ fn zones(scenario: &Scenario, impact: &Impact) -> Vec<impl Serialize> {
             error: text(&it.error),
         }
     };
-    let zone = |(index, zone): (u16, &impact::Zone)| {
-        let figure =
-            |it: &Measure| (it.json_key(), impact.reading(*it, Some(&zone.name), None).sample(*it));
+    let zone = |((index, zone), figures): ((u16, &impact::Zone), &&'a Part)| {
         object! {
             name: zone.name.clone(),
             #[serde(flatten)]
-            figures: zone.measures.iter().map(figure).collect_tree::<BTreeMap<_, _>>(),
+            figures: *figures,
             outages: impact.outages.iter().filter(|it| it.zone == index).map(outage).collect::<Vec<_>>(),
         }
     };
-    (0..).zip(&impact.zones).filter(|(_, zone)| !zone.measures.is_empty()).map(zone).collect()
+    (0..)
+        .zip(&impact.zones)
+        .filter(|(_, zone)| !zone.measures.is_empty())
+        .zip(parts)
+        .map(zone)
+        .collect()
 }
 
 fn locks(scenario: &Scenario, impact: &Impact) -> Vec<impl Serialize> {

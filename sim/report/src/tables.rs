@@ -1,16 +1,17 @@
 //! The tables of the page: key numbers over seeds, totals, seed by seed.
 
-use uwasa_sim_base::{count, counted, grouped, reached, seconds, thousands, trimmed};
+use uwasa_sim_base::{count, counted, grouped, thousands, trimmed};
 use uwasa_sim_engine::results::analytic;
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Metric, RECOVERY, RTT_ERROR, SPLIT_DETECTED, walk,
+    BYTE_RATE, EVENT_T50, EVENT_T95, EVENT_T99, EVENT_T100, FALSE_FAILURES, FIRST_SUSPICION,
+    FORMED_AT, KNOWN_FIRST, KNOWN_T50, KNOWN_T100, Kind, Metric, RECOVERY, RTT_ERROR,
+    SPLIT_DETECTED, WITHOUT_LEADER, WRONG_VERDICTS, walk,
 };
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_engine::results::statistic::Statistic;
-use uwasa_sim_scenario::{Scenario, Start};
 use uwasa_sim_summary::PoolSummary;
-use uwasa_sim_summary::outcome::{Outcome, WHOLE_AGAIN};
+use uwasa_sim_summary::outcome::WHOLE_AGAIN;
 
 use super::facts::Facts;
 use super::markup::{Page, escape};
@@ -23,7 +24,6 @@ const ROWS_SHOWN: usize = 24;
 
 /// Figures over all seeds.
 pub(super) fn key_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts) {
-    let outcome = &pool.outcome;
     for it in events::by_name(pool).iter().take(ROWS_SHOWN) {
         page.element("p", &format!("Event {}: {}.", it.name, it.in_words()));
     }
@@ -31,18 +31,15 @@ pub(super) fn key_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts
         page.element("p", &format!("Query {}: {}.", it.name, queries::in_words(it)));
     }
     declared_failed(page, pool);
-    event_numbers(page, outcome, facts);
+    event_numbers(page, pool, facts);
     departure_numbers(page, pool, facts);
-    let mut layout = vec![BYTE_RATE, FALSE_FAILURES];
-    // After a warm start, the cluster has converged from the first moment.
-    layout.extend(is_cold(pool.scenario).then_some(CONVERGED_AT));
-    layout.push(RECOVERY);
-    layout.extend(outcome.coordinates.as_ref().and(Some(RTT_ERROR)));
+    let layout =
+        [BYTE_RATE, WRONG_VERDICTS, FALSE_FAILURES, FORMED_AT, RECOVERY, WITHOUT_LEADER, RTT_ERROR];
     let row = |metric: &Metric| {
         let it = pool.quantiles(metric)?;
         let cells = [it.median, it.p90, it.p99, it.max].map(|value| with_unit(value, metric));
         Some(
-            [metric.label.to_owned() + &metric.over(&pool.values).lacks("seeds")]
+            [metric.label.to_owned() + &pool.over(metric).lacks("seeds")]
                 .into_iter()
                 .chain(cells)
                 .collect(),
@@ -68,8 +65,9 @@ fn declared_failed(page: &mut Page, pool: &PoolSummary<'_>) {
     }
 }
 
-fn event_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
-    if outcome.events.is_empty() {
+fn event_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts) {
+    let events = pool.occurrences(Kind::Event);
+    if events.is_empty() {
         return;
     }
     let times = |name: String, times: [Option<f64>; 4]| {
@@ -78,10 +76,16 @@ fn event_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
         row
     };
     let mut rows = Vec::new();
-    for event in outcome.events.iter().take(ROWS_SHOWN) {
-        let all = [&event.t50, &event.t95, &event.t99, &event.t100];
-        rows.push(times(format!("{}, median of seeds", event.name), all.map(|it| it.median)));
-        rows.push(times(format!("{}, 99th percentile", event.name), all.map(|it| it.p99)));
+    for event in events.iter().take(ROWS_SHOWN) {
+        let all = [EVENT_T50, EVENT_T95, EVENT_T99, EVENT_T100].map(|it| event.over(it));
+        rows.push(times(
+            format!("{}, median of seeds", event.name),
+            all.each_ref().map(|it| it.median),
+        ));
+        rows.push(times(
+            format!("{}, 99th percentile", event.name),
+            all.each_ref().map(|it| it.p99),
+        ));
     }
     let nodes = count(facts.nodes);
     if facts.gossips() && facts.nodes > 1 {
@@ -97,8 +101,8 @@ fn event_numbers(page: &mut Page, outcome: &Outcome, facts: &Facts) {
         rows.push(times("Serf’s convergence calculator".into(), row));
     }
     page.table(&["Event", "#half", "#95 %", "#99 %", "#all nodes"], &rows);
-    if outcome.events.len() > ROWS_SHOWN {
-        let more = outcome.events.len() - ROWS_SHOWN;
+    if events.len() > ROWS_SHOWN {
+        let more = events.len() - ROWS_SHOWN;
         page.element("p class=\"none\"", &format!("{more} more events are in summary.json."));
     }
     budget(page, facts);
@@ -122,25 +126,24 @@ fn budget(page: &mut Page, facts: &Facts) {
 }
 
 fn departure_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts) {
-    let outcome = &pool.outcome;
-    if outcome.departures.is_empty() {
+    let departures = pool.occurrences(Kind::Departure);
+    if departures.is_empty() {
         return;
     }
     let mut rows: Vec<Vec<String>> = Vec::new();
-    for it in outcome.departures.iter().take(ROWS_SHOWN) {
+    for it in departures.iter().take(ROWS_SHOWN) {
         let suspected = if it.kind == "crash" && pool.real.is_none() {
-            figure(it.first_suspicion.median, 2, " s")
+            figure(it.over(FIRST_SUSPICION).median, 2, " s")
         } else {
             "–".to_owned()
         };
-        let times = [&it.first, &it.t50, &it.t100]
-            .map(|time| Statistic::from(time.clone()).median(2, " s", ""));
-        let mut row = vec![it.node.clone(), it.kind.to_owned(), suspected];
+        let times = [KNOWN_FIRST, KNOWN_T50, KNOWN_T100]
+            .map(|time| Statistic::from(it.over(time)).median(2, " s", ""));
+        let mut row = vec![it.name.to_owned(), it.kind.to_owned(), suspected];
         row.extend(times);
         rows.push(row);
     }
-    if outcome.departures.iter().any(|it| it.kind == "crash") && facts.probe > 0.0 && !facts.aligned
-    {
+    if departures.iter().any(|it| it.kind == "crash") && facts.probe > 0.0 && !facts.aligned {
         let floor = facts.floor(count(facts.nodes)).time_of(0.5);
         let floor = figure(Some(floor), 2, " s");
         let name = format!("lower bound of the median with {} up", counted(facts.nodes, "node"));
@@ -156,8 +159,8 @@ fn departure_numbers(page: &mut Page, pool: &PoolSummary<'_>, facts: &Facts) {
         "#all",
     ];
     page.table(&head, &rows);
-    if outcome.departures.len() > ROWS_SHOWN {
-        let more = outcome.departures.len() - ROWS_SHOWN;
+    if departures.len() > ROWS_SHOWN {
+        let more = departures.len() - ROWS_SHOWN;
         page.element("p class=\"none\"", &format!("{more} more departures are in summary.json."));
     }
 }
@@ -196,7 +199,7 @@ pub(super) fn totals(page: &mut Page, results: &[SeedResult]) {
 
 /// What each seed did.
 pub(super) fn seeds(page: &mut Page, pool: &PoolSummary<'_>) {
-    let (results, cold) = (&pool.results, is_cold(pool.scenario));
+    let (results, cold) = (&pool.results, pool.quantiles(FORMED_AT).is_some());
     let headline = results.iter().find_map(|result| result.events.first()).is_some();
     let rows: Vec<Vec<String>> = results
         .iter()
@@ -210,15 +213,11 @@ pub(super) fn seeds(page: &mut Page, pool: &PoolSummary<'_>) {
                 format!("{held} of {}", result.verdicts.len()),
             ];
             if headline {
-                for permille in [500, 950, 1_000] {
-                    let time = result
-                        .events
-                        .first()
-                        .and_then(|event| reached(&event.delays, event.audience, permille));
-                    row.push(figure(time.map(seconds), 3, " s"));
-                }
+                row.extend(
+                    [EVENT_T50, EVENT_T95, EVENT_T100].map(|it| figure(values.get(it), 3, " s")),
+                );
             }
-            row.extend(cold.then(|| with_unit(values.get(CONVERGED_AT), CONVERGED_AT)));
+            row.extend(cold.then(|| with_unit(values.get(FORMED_AT), FORMED_AT)));
             row.push(with_unit(values.get(FALSE_FAILURES), FALSE_FAILURES));
             row
         })
@@ -238,12 +237,8 @@ pub(super) fn seeds(page: &mut Page, pool: &PoolSummary<'_>) {
     }
 }
 
-fn is_cold(scenario: &Scenario) -> bool {
-    matches!(scenario.start, Start::Cold { .. })
-}
-
 fn with_unit(value: Option<f64>, metric: &Metric) -> String {
-    if value.is_none() && metric.key == SPLIT_DETECTED.key {
+    if value.is_none() && metric == SPLIT_DETECTED {
         return "not by all pairs".into();
     }
     figure(value, metric.unit.decimals(), metric.unit.suffix())

@@ -15,7 +15,7 @@ use uwasa_sim_base::{counted, real_time};
 use uwasa_sim_engine::results::mass_failures;
 use uwasa_sim_scenario::format_duration;
 use uwasa_sim_summary::outcome::{Note, Outcome, RouteFigures};
-use uwasa_sim_summary::{PoolSummary, Summary};
+use uwasa_sim_summary::{Ending, PoolSummary, Summary};
 
 use super::real;
 use super::silence::Silence;
@@ -36,6 +36,7 @@ pub fn of_run(summary: &Summary<'_>, width: usize) -> Vec<Row> {
         rows.extend(summary.datacenters.iter().flat_map(|it| of_datacenter(it, width)));
         rows.push(Row::main(Text::toned(Tone::Strong, "all datacenters")));
         rows.extend(invariants::gist(root));
+        rows.push(ended(&summary.ending()));
         rows.extend(notes(root));
         rows.extend(route_lines(&summary.routes).into_iter().map(Row::main));
         rows.push(Row::detail(""));
@@ -69,6 +70,7 @@ fn of_datacenter(pool: &PoolSummary<'_>, width: usize) -> Vec<Row> {
     let mut rows = vec![Row::main(heading)];
     rows.extend(expectations::rows(pool, width));
     rows.extend(clients::by_zone(pool));
+    rows.push(ended(&pool.ending()));
     rows.extend(clients::cluster(pool));
     rows.extend(figures::of_datacenter(pool));
     rows.extend(silence(pool));
@@ -133,21 +135,33 @@ fn head(summary: &Summary<'_>) -> Vec<Row> {
     let nodes = counted(summary.spec.members_len(), "node");
     let setting = format!("  {nodes}, {} {time}, {seeds}", format_duration(scenario.duration));
     let hash = &outcome.config_hash;
-    vec![
+    let mut rows = vec![
         Row::main(Text::toned(Tone::Strong, format!("{}: {}", outcome.scenario, outcome.title))),
         Row::main(format!("{setting}, config {hash}")).on_screen(setting),
         Row::detail(format!("  config {hash}")).screen_only(),
-        // The heading of the table of expectations leaves enough space.
-        Row::new(
-            summary.wan.is_some() || outcome.seeds.len() == 1 || outcome.expects.is_empty(),
-            "",
-        ),
-    ]
+    ];
+    rows.extend(outage(&summary.ending()));
+    // The heading of the table of expectations leaves enough space.
+    rows.push(Row::new(
+        summary.wan.is_some() || outcome.seeds.len() == 1 || outcome.expects.is_empty(),
+        "",
+    ));
+    rows
+}
+
+/// The row for the outages that have not ended. It comes before all results.
+pub fn outage(ending: &Ending) -> Option<Row> {
+    ending.outages().map(|it| Row::main(Text::status(Tone::Bad, "DOWN", &it)))
+}
+
+fn ended(ending: &Ending) -> Row {
+    Row::main(labelled("ended", ending.in_words()))
 }
 
 fn key_figures(pool: &PoolSummary<'_>) -> Vec<Row> {
     let mut rows = clients::by_zone(pool);
     rows.extend(rows.first().map(|_| Row::detail("")));
+    rows.push(ended(&pool.ending()));
     rows.extend(clients::cluster(pool));
     rows.extend(figures::of_pool(pool));
     rows.extend(silence(pool));

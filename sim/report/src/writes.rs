@@ -2,6 +2,8 @@
 
 use uwasa_sim_base::{grouped, seconds, sorted, thousands};
 use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_scenario::figures::{self, LEADERS, WRITES};
+use uwasa_sim_summary::PoolSummary;
 use uwasa_sim_summary::outcome::WriteFigures;
 
 use super::answers::Answer;
@@ -16,8 +18,9 @@ pub(super) const STEM: &str = "writes";
 const FAILOVER: &str = "from the loss of the leader to the next write of any client";
 
 /// The headline figures of a scenario with servers.
-pub(super) fn answers(writes: &WriteFigures) -> Vec<Answer> {
-    let again = &writes.writes_again_s;
+pub(super) fn answers(pool: &PoolSummary<'_>) -> Vec<Answer> {
+    let [again, acknowledged, leaders] =
+        &[figures::FAILOVER, WRITES, LEADERS].map(|it| pool.quantiles(it).unwrap_or_default());
     let time = |value| super::tables::figure(value, 2, " s");
     let first = match again.seeds {
         0 => Answer::new("0", "leaders lost", String::new()),
@@ -36,8 +39,6 @@ pub(super) fn answers(writes: &WriteFigures) -> Vec<Answer> {
         1 => String::new(),
         runs => format!("Median of {runs} runs; minimum: {}.", whole(it.min)),
     };
-    let acknowledged = &writes.writes_acknowledged;
-    let leaders = &writes.leaders;
     let label =
         if leaders.median == Some(1.0) { "term with a leader" } else { "terms with a leader" };
     let led = Answer::new(&whole(leaders.median), label, runs(leaders));

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use uwasa_core::collections::CollectTree as _;
 use uwasa_sim_base::grouped;
-use uwasa_sim_engine::results::metric_table::{BY_DEGRADED, Metric, OWN_SIDE};
-use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::results::metric_table::{
+    BY_DEGRADED, FALSE_FAILURES, LATE_VERDICTS, Metric, OWN_SIDE, PAUSED_VERDICTS, WRONG_VERDICTS,
+};
 use uwasa_sim_scenario::{FaultKind, NodeIndex};
 use uwasa_sim_summary::PoolSummary;
 
@@ -21,31 +22,24 @@ pub(super) struct WrongVerdicts {
     parts: Vec<String>,
 }
 
-/// Those against reachable members, against paused ones, and the late ones.
-fn counts(run: &SeedResult) -> [u64; 3] {
-    let it = &run.membership;
-    [run.false_failures.len() as u64, it.paused_verdicts.values().sum(), it.late_verdicts]
-}
-
 impl WrongVerdicts {
     pub(super) fn of(pool: &PoolSummary<'_>) -> Self {
-        let [reachable, paused, late]: [u64; 3] =
-            [0, 1, 2].map(|kind| pool.results.iter().map(|it| counts(it)[kind]).sum());
+        let [count, reachable, paused, late] =
+            [WRONG_VERDICTS, FALSE_FAILURES, PAUSED_VERDICTS, LATE_VERDICTS]
+                .map(|it| pool.total(it) as u64);
         let mut parts = Vec::new();
         parts.extend((paused > 0).then(|| while_paused(pool, paused)));
         parts.extend((reachable > 0).then(|| while_reachable(pool, reachable)));
         parts.extend(
             (late > 0).then(|| format!("hosts just after a cut had ended ({})", grouped(late))),
         );
-        let total = |it: &&SeedResult| counts(it).iter().sum::<u64>();
-        let affected = pool.results.iter().filter(|it| total(it) > 0);
-        let seeds = match (affected.clone().rev().max_by_key(total), pool.results.len()) {
-            (Some(worst), all @ 2..) => {
-                format!("in {} of {all} seeds, most in seed {}", affected.count(), worst.seed)
+        let seeds = match (pool.most(WRONG_VERDICTS), pool.results.len()) {
+            (Some((worst, some)), all @ 2..) => {
+                format!("in {some} of {all} seeds, most in seed {}", pool.results[worst].seed)
             }
             _ => String::new(),
         };
-        Self { count: reachable + paused + late, seeds, parts }
+        Self { count, seeds, parts }
     }
 
     /// What follows the number. It is empty if that is 0.
@@ -88,13 +82,9 @@ fn while_reachable(pool: &PoolSummary<'_>, count: u64) -> String {
     let subjects: BTreeSet<&str> = verdicts.map(|it| it.subject.as_str()).collect_tree();
     let is_subject = |host: &NodeIndex| subjects.contains(pool.scenario.node_name(*host));
     let hosts = names(pool.scenario, (0..pool.scenario.members_len()).filter(is_subject));
-    let share = |metric: &Metric, words: &str| {
-        let some: usize = pool.values.iter().map(|it| it.count(metric)).sum();
-        if some == 0 {
-            String::new()
-        } else {
-            format!(", {} of them {words}", grouped(some as u64))
-        }
+    let share = |metric: &Metric, words: &str| match pool.total(metric) {
+        0 => String::new(),
+        some => format!(", {} of them {words}", grouped(some as u64)),
     };
     format!(
         "{hosts} while reachable ({}{}{})",

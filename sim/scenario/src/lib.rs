@@ -18,6 +18,7 @@ mod expect;
 mod fault;
 mod federation;
 mod field;
+pub mod figures;
 mod file;
 mod hash;
 pub mod invariants;
@@ -50,7 +51,7 @@ mod work;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-pub use expect::figure::{FIGURES, FigureBound, Notation};
+pub use expect::figure::FigureBound;
 use uwasa_core::config::Config;
 use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};

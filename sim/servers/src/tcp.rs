@@ -216,7 +216,8 @@ impl<H: Hosts> Tcp<'_, H> {
         let Some(host) = self.links.end(link, side).map(|end| end.host) else { return };
         let protocol =
             if matches!(message, Message::Raft(_)) { Protocol::Raft } else { Protocol::Rpc };
-        self.links.sent.push(Sent { host, protocol, bytes: message.size() });
+        let to = self.links.open.get(&link).map(|it| it.ends[usize::from(1 - side)].host);
+        self.links.sent.push(Sent { host, to, protocol, bytes: message.size() });
         self.transmit(link, side, Segment::Data(message), 0);
     }
 

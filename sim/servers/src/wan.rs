@@ -69,11 +69,10 @@ impl<'a> Federated<'a> for Wan<'a> {
         if let Some(traffic) = wan.traffic.take() {
             traffic.charge_to(datacenters.iter_mut().filter_map(|it| it.traffic.as_mut()));
         }
-        // The traffic on the WAN counts too.
-        datacenters
-            .iter_mut()
-            .zip(&spec.datacenters)
-            .for_each(|(run, it)| figure_bounds::judge(it, run));
+        datacenters.iter_mut().zip(self.routes.finish()).for_each(|(run, it)| run.routes = it);
+        // The traffic on the WAN and the routes count too.
+        let runs = datacenters.iter_mut().chain([&mut wan]);
+        figure_bounds::judge(&mut Vec::from_iter(spec.pools().zip(runs)));
         let (mut hash, mut invariants) = (Xxh3::new(), Vec::new());
         for result in &datacenters {
             result.rare.iter().for_each(|it| wan.rare.get_or_insert_default().add(it));
@@ -90,6 +89,6 @@ impl<'a> Federated<'a> for Wan<'a> {
             invariants.push(&wan.invariants);
             wan.invariants = checkers.verdicts(&invariants);
         }
-        Run { datacenters, wan: Some(wan), routes: self.routes.finish() }
+        Run { datacenters, wan: Some(wan) }
     }
 }

@@ -8,8 +8,13 @@
     reason = "an internal crate, whose items are public only for the other crates of the workspace"
 )]
 
+mod ending;
+pub mod figures;
+mod occurrences;
 pub mod outcome;
 pub mod real;
 mod summary;
 
+pub use ending::Ending;
+pub use occurrences::Occurrence;
 pub use summary::{PoolSummary, Summary};

@@ -7,7 +7,6 @@ mod invariants;
 mod requests;
 mod routes;
 mod size;
-mod spread;
 mod words;
 mod writes;
 
@@ -18,24 +17,22 @@ use std::time::Duration;
 use serde::Serialize;
 use uwasa_sim_base::{PPM, count, seconds};
 use uwasa_sim_engine::check::PANIC;
-use uwasa_sim_engine::results::figure_bounds;
-use uwasa_sim_engine::results::metric_table::{BYTE_RATE, CONVERGED_AT, FALSE_FAILURES, Values};
 use uwasa_sim_engine::results::metrics::SeedResult;
-use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::statistic::{Quantiles, Statistic};
 use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_scenario::invariants::MODEL;
-use uwasa_sim_scenario::{Expect, ExpectKind, Nanos, Scenario};
+use uwasa_sim_scenario::{Expect, ExpectKind, FigureBound, Nanos, Scenario};
 
 pub use impact::{LONGEST, ZoneFigures, host_in_zone};
 pub use invariants::{Failure, InvariantOutcome};
 pub use requests::RequestFigures;
 pub use routes::RouteFigures;
 pub use size::{SizeFigures, size_in_words};
-pub use words::{WHOLE_AGAIN, expectation_in_words};
+pub use words::{NO_FALSE_FAILURES, WHOLE_AGAIN, expectation_in_words};
 use writes::Counts;
 pub use writes::WriteFigures;
 
-/// Verdict and key figures of one scenario over all its seeds.
+/// The verdict on one scenario over all its seeds.
 #[derive(Clone, Debug, Serialize)]
 pub struct Outcome {
     /// Name of the scenario: `52-nodes`.
@@ -54,19 +51,6 @@ pub struct Outcome {
     pub expects: Vec<ExpectOutcome>,
     /// One entry per invariant, in the order of the checkers; empty if none was checked.
     pub invariants: Vec<InvariantOutcome>,
-    /// One entry per user event, in order of sending.
-    pub events: Vec<EventFigures>,
-    /// One entry per crash or leave, in order of time.
-    pub departures: Vec<DepartureFigures>,
-    /// How far round-trip times estimated from coordinates are off; `None`: nothing was measured.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub coordinates: Option<CoordinateFigures>,
-    /// Mean bytes sent per live node and second, over seeds.
-    pub bytes_per_node_second: Quantiles,
-    /// How often a live, reachable node was declared dead, over seeds.
-    pub false_failures: Quantiles,
-    /// Seconds from the start to the first convergence that lasted until the next fault or the end, over seeds.
-    pub converged_at_s: Quantiles,
     /// Engine events of all seeds together.
     pub engine_events: u64,
     /// Observations made in any seed, those that differ only in their figures once.
@@ -119,61 +103,6 @@ pub struct Miss {
     pub measured: String,
 }
 
-/// How one user event spread, over seeds. Times in seconds after sending.
-#[derive(Clone, Debug, Serialize)]
-pub struct EventFigures {
-    /// Name of the event.
-    pub name: String,
-    /// Its place among all events of the run, from 0.
-    pub index: usize,
-    /// Time until half of the nodes had it.
-    pub t50: Quantiles,
-    /// Time until 95 % had it.
-    pub t95: Quantiles,
-    /// Time until 99 % had it.
-    pub t99: Quantiles,
-    /// Time until all had it.
-    pub t100: Quantiles,
-    /// Datagrams per node while it spread.
-    pub packets_per_node: Quantiles,
-    /// Whether it is coalesced. The times above are then those until the nodes ran their handlers.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub coalesced: bool,
-    /// Time until all had a coalesced event, before their handlers ran. Real agents do not show it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub received_t100: Option<Quantiles>,
-}
-
-/// How one crash or leave was detected, over seeds. Times in seconds after it happened.
-#[derive(Clone, Debug, Serialize)]
-pub struct DepartureFigures {
-    /// The node that crashed or left.
-    pub node: String,
-    /// `crash` or `leave`.
-    pub kind: &'static str,
-    /// Its place among all departures of the run, from 0.
-    pub index: usize,
-    /// First suspicion (crashes only).
-    pub first_suspicion: Quantiles,
-    /// First observer that marked it.
-    pub first: Quantiles,
-    /// Half of the observers.
-    pub t50: Quantiles,
-    /// Every observer.
-    pub t100: Quantiles,
-}
-
-/// Relative errors of estimated round-trip times in the last sample, over seeds. 0.1: off by a tenth of the truth.
-#[derive(Clone, Debug, Serialize)]
-pub struct CoordinateFigures {
-    /// Of the median pair, from the coordinates that both nodes have.
-    pub error_p50: Quantiles,
-    /// Of the pair at the 95th percentile.
-    pub error_p95: Quantiles,
-    /// Of the median pair, as one of the two estimates it from what it knows of the other.
-    pub cached_error_p50: Quantiles,
-}
-
 /// One observation and how many seeds made it.
 #[derive(Clone, Debug, Serialize)]
 pub struct Note {
@@ -222,11 +151,10 @@ impl Outcome {
             && self.invariants.iter().any(|it| it.name == MODEL && !it.unchecked)
     }
 
-    /// Judges `results` and their `values`, both in the order of the seeds.
+    /// Judges `results`, which are in the order of the seeds.
     pub(crate) fn new(
         scenario: &Scenario,
         results: &[SeedResult],
-        values: &[Values],
         counts: &Counts<'_>,
         timing: Timing,
     ) -> Self {
@@ -234,7 +162,7 @@ impl Outcome {
             .expects
             .iter()
             .enumerate()
-            .map(|(index, expect)| judge_expect(scenario, results, values, index, expect))
+            .map(|(index, expect)| judge_expect(scenario, results, index, expect))
             .chain(writes::judge(scenario, results, counts))
             .collect();
         let invariants = invariants::judge(scenario, results);
@@ -248,12 +176,6 @@ impl Outcome {
                 && invariants.iter().all(|invariant| invariant.fail == 0),
             expects,
             invariants,
-            events: spread::events(results),
-            departures: spread::departures(results),
-            coordinates: coordinate_figures(results),
-            bytes_per_node_second: BYTE_RATE.over(values).quantiles().clone(),
-            false_failures: FALSE_FAILURES.over(values).quantiles().clone(),
-            converged_at_s: CONVERGED_AT.over(values).quantiles().clone(),
             engine_events: results.iter().map(|result| result.totals.engine_events).sum(),
             notes: notes(results),
             timing,
@@ -272,14 +194,13 @@ pub fn misses_allowed(seeds: usize, seeds_ppm: u32) -> usize {
 fn judge_expect(
     scenario: &Scenario,
     results: &[SeedResult],
-    values: &[Values],
     index: usize,
     expect: &Expect,
 ) -> ExpectOutcome {
     let counted = if expect.of_reachable { ", of those that the sender can reach" } else { "" };
     let tally = tally(results, index, expect.seeds_ppm);
     let (measured, figures) = if let Some(bound) = expect.figure() {
-        figure_bounds::measure(bound, index, results, values)
+        measure_bound(bound, index, results)
     } else {
         let figures = measure(results, index, &expect.kind);
         (measured_in_words(results, index, figures.as_ref(), &expect.kind, tally.met), figures)
@@ -395,14 +316,23 @@ fn times_in_words(figures: &Quantiles) -> String {
     words
 }
 
-fn coordinate_figures(results: &[SeedResult]) -> Option<CoordinateFigures> {
-    let last = || results.iter().map(|result| result.coordinates.last());
-    last().flatten().next()?;
-    Some(CoordinateFigures {
-        error_p50: Quantiles::of(last().map(|last| Some(last?.own.p50))),
-        error_p95: Quantiles::of(last().map(|last| Some(last?.own.p95))),
-        cached_error_p50: Quantiles::of(last().map(|last| Some(last?.cached?.p50))),
-    })
+/// The figure that expectation number `index` bounds, over the seeds, in words and as numbers.
+fn measure_bound(
+    bound: &FigureBound,
+    index: usize,
+    results: &[SeedResult],
+) -> (String, Option<Quantiles>) {
+    let all = Statistic::of(&mut results.iter().filter_map(|it| it.bounded.get(&index).copied()));
+    let (it, unit) = (all.quantiles(), bound.name.metric.unit);
+    let measured = match results.first().and_then(|it| it.verdicts.get(index)) {
+        Some(first) if results.len() == 1 || it.seeds == 0 => first.measured.clone(),
+        _ => {
+            let [least, median, most] =
+                [it.min, it.median, it.max].map(|it| figure(it, unit.decimals(), unit.suffix()));
+            format!("minimum {least}, median {median}, maximum {most}{}", all.lacks("seeds"))
+        }
+    };
+    (measured, Some(it.clone()))
 }
 
 /// Notes that differ only in their figures are one note: the first seed's, with the number of seeds.
@@ -459,7 +389,6 @@ mod tests {
                 packets_per_node: 1.0,
                 coalescing: None,
             }],
-            bytes_per_node: vec![100.0, 300.0],
             verdicts: vec![Verdict {
                 held,
                 measured: format!("seed {seed} measured"),
@@ -512,7 +441,6 @@ mod tests {
         let outcome = judged(&[seed(1, &[0], false), seed(2, &[0], false)]);
         assert_eq!(outcome.notes.len(), 1);
         assert_eq!((outcome.notes[0].first_seed, outcome.notes[0].seeds), (1, 2));
-        assert_eq!(outcome.bytes_per_node_second.median, Some(200.0));
     }
 
     #[test]

@@ -5,10 +5,11 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 use uwasa_sim_base::{quantile, reached, seconds, sorted};
-use uwasa_sim_engine::results::metric_table::{self as table, Unit};
+use uwasa_sim_engine::results::metric_table::{self as table, INSIDE, Subject, Unit};
 use uwasa_sim_engine::results::metrics::{SeedResult, Writes};
-use uwasa_sim_engine::results::real::{Conditions, HIDDEN_METRICS, NEEDS_INSIDE};
-use uwasa_sim_scenario::{Measure, Nanos, Scale, Start};
+use uwasa_sim_engine::results::real::{Conditions, NEEDS_INSIDE};
+use uwasa_sim_engine::results::values::Values;
+use uwasa_sim_scenario::{Measure, Nanos, Scale};
 
 use crate::PoolSummary;
 
@@ -68,8 +69,8 @@ impl PoolSummary<'_> {
         runs: Vec<Conditions>,
         simulated: PoolSummary<'_>,
     ) {
-        for values in &mut self.values {
-            values.0.retain(|(metric, _)| HIDDEN_METRICS.iter().all(|it| it.key != metric.key));
+        for part in self.values.iter_mut().flat_map(|it| &mut it.0) {
+            part.cells.retain(|it| !it.0.is(INSIDE) || it.0.kind != table::Kind::Pool);
         }
         for it in &mut self.outcome.invariants {
             let is_off = |off: &uwasa_sim_engine::check::Excuse| {
@@ -143,44 +144,35 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<Figure> {
     let mut add = |label: String, unit, values: &mut dyn Iterator<Item = Option<f64>>| {
         all.push(Figure { label, unit, values: values.flatten().collect() });
     };
-    for (permille, share) in [(500, "half of the"), (1_000, "all")] {
+    // A seed with several samples of a figure, such as several crashes, counts with their median.
+    let mut rows = Vec::new();
+    for (permille, known, share) in
+        [(500, table::KNOWN_T50, "half of the"), (1_000, table::KNOWN_T100, "all")]
+    {
         let label = format!("an event reaches {share} nodes");
         add(label, Unit::Latency, &mut pool.results.iter().map(|it| event_time(it, permille)));
-        for kind in ["crash", "leave"] {
-            let of_seed = |result: &SeedResult| {
-                let all = result.departures.iter().filter(|it| it.kind == kind && it.observers > 0);
-                median(all.map(|it| time(reached(&it.delays, it.observers, permille))))
-            };
-            let label = format!("{share} nodes know of a {kind}");
-            add(label, Unit::Seconds, &mut pool.results.iter().map(of_seed));
+        for subject in [Subject::Crash, Subject::Leave] {
+            rows.push((format!("{share} nodes know of a {}", subject.words().0), subject, known));
         }
     }
-    let is_cold = matches!(pool.scenario.start, Start::Cold { .. });
-    for (metric, label) in
-        is_cold.then_some((table::CONVERGED_AT, "the cluster has formed")).into_iter().chain([
-            (table::SPLIT_DETECTED, "a split is detected"),
-            (table::RECOVERY, "converged after the last fault"),
-            (table::FALSE_FAILURES, "false positives"),
-            (table::QUERY_ACKS, "query acks"),
-            (table::QUERY_RESPONSES, "query responses"),
-            (table::BYTE_RATE, "bytes sent per node"),
-        ])
-    {
-        let of_seed = |values: &table::Values| {
-            let applies =
-                metric.key != table::RECOVERY.key || values.get(table::LAST_FAULT).is_some();
-            let value = values.0.iter().find(|it| it.0.key == metric.key && applies)?.1;
-            Some(value.unwrap_or(f64::INFINITY))
+    let of_pool = [
+        (table::FORMED_AT, "the cluster has formed"),
+        (table::SPLIT_DETECTED, "a split is detected"),
+        (table::RECOVERY, "converged after the last fault"),
+        (table::FALSE_FAILURES, "false positives"),
+        (table::QUERY_ACKS, "query acks"),
+        (table::QUERY_RESPONSES, "query responses"),
+        (table::BYTE_RATE, "bytes sent per node"),
+        (table::FAILOVER, "writes resume after the loss of a leader"),
+    ];
+    rows.extend(of_pool.map(|(metric, label)| (label.into(), Subject::Pool, metric)));
+    for (label, subject, metric) in rows {
+        let of_seed = |it: &Values| {
+            median(it.samples(&subject, metric).map(|it| it.value().unwrap_or(f64::INFINITY)))
         };
-        add(label.to_owned(), metric.unit, &mut pool.values.iter().map(of_seed));
+        add(label, metric.unit, &mut pool.values.iter().map(of_seed));
     }
     let writes: &[Writes] = pool.writes.as_ref().map_or(&[], |it| &it.seeds);
-    let failover = |it: &Writes| median(it.again.iter().map(|it| time(*it)));
-    add(
-        "writes resume after the loss of a leader".into(),
-        Unit::Seconds,
-        &mut writes.iter().map(failover),
-    );
     for &measure in Measure::ALL.iter().filter(|it| it.is_time()) {
         let of_seed = |it: &Writes| {
             let is_measured = it.impact.zones.iter().any(|zone| zone.measures.contains(&measure));

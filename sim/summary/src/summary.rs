@@ -7,19 +7,23 @@ use uwasa_sim_engine::check::{Excuse, Excuses};
 use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::results::history::Document;
 use uwasa_sim_engine::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Metric, Values,
+    self, BY_DEGRADED, BY_HEALTHY, FALSE_FAILED, FALSE_FAILURES, Kind, MORE, Metric, Name, Scope,
+    Subject,
 };
 use uwasa_sim_engine::results::metrics::impact::LostLock;
-use uwasa_sim_engine::results::metrics::{Membership, Route, SeedResult};
-use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::metrics::{Membership, SeedResult};
+use uwasa_sim_engine::results::statistic::{Quantiles, Sample, Statistic};
 use uwasa_sim_engine::results::traffic::{self, Traffic};
+use uwasa_sim_engine::results::values::Values;
 use uwasa_sim_scenario::{Command, Objective, Scenario, Source, Spec};
 
 use super::real::RealRuns;
+use crate::figures::{Collector, Figure, named};
 use crate::outcome::{
     ExpectOutcome, InvariantOutcome, Outcome, RouteFigures, SizeFigures, Timing, WriteFigures,
     size_in_words,
 };
+use crate::{Ending, Occurrence};
 
 /// All finished seeds, in the shape of their [`Spec`].
 pub struct Summary<'a> {
@@ -27,8 +31,6 @@ pub struct Summary<'a> {
     pub datacenters: Vec<PoolSummary<'a>>,
     pub wan: Option<PoolSummary<'a>>,
     pub routes: Vec<RouteFigures>,
-    /// The [`Run::routes`] of each seed.
-    routes_by_seed: Vec<Vec<Vec<Route>>>,
 }
 
 /// All finished seeds of one datacenter, or of the WAN pool.
@@ -61,12 +63,10 @@ pub struct PoolSummary<'a> {
 
 impl<'a> Summary<'a> {
     pub fn new(spec: &'a Spec, runs: Vec<Run>, timing: &Timing) -> Self {
-        let (mut by_pool, mut routes_by_seed) =
-            (vec![Vec::new(); spec.pools().count()], Vec::new());
+        let mut by_pool = vec![Vec::new(); spec.pools().count()];
         for run in runs {
             let pools = run.datacenters.into_iter().chain(run.wan);
             by_pool.iter_mut().zip(pools).for_each(|(seeds, pool)| seeds.push(pool));
-            routes_by_seed.push(run.routes);
         }
         let pools = spec.pools().zip(by_pool).map(|(it, runs)| PoolSummary::new(it, runs, timing));
         let mut datacenters: Vec<_> = pools.collect();
@@ -78,21 +78,45 @@ impl<'a> Summary<'a> {
             let shown = pool.shown().filter(|_| pool.scenario.draws_per_seed());
             pool.drawn = shown.and_then(|it| spec.for_seed(it.seed).pools().nth(index).cloned());
         }
-        let routes = RouteFigures::all(&spec.datacenters, &routes_by_seed);
-        Self { spec, datacenters, wan, routes, routes_by_seed }
+        let of_pool =
+            |it: &PoolSummary<'_>| RouteFigures::all(&spec.datacenters, it.scenario, &it.results);
+        Self { spec, routes: datacenters.iter().flat_map(of_pool).collect(), datacenters, wan }
     }
 
-    /// The run of the seed at this position.
-    pub fn run(&self, index: usize) -> Run {
-        let of_pool = |pool: &PoolSummary<'_>| SeedResult {
-            writes: pool.writes.as_ref().and_then(|it| it.seeds.get(index)).cloned(),
-            ..pool.results[index].clone()
+    /// For each seed, every sample with its name.
+    pub fn samples(&self) -> impl Iterator<Item = Vec<(Name, Sample)>> {
+        (0..self.root().results.len()).map(|index| {
+            let pools = self.datacenters.iter().chain(&self.wan);
+            named(&Vec::from_iter(
+                pools.map(|it| (Scope::of(it.scenario), it.values[index].clone())),
+            ))
+        })
+    }
+
+    /// The figure with this name over the seeds, each with its worst sample: `wrong_verdicts`, `crash.t100`, `event.*.t95`,
+    /// `zone.a.dns_dead`, or `dns_dead` for the worst zone. Without a scope, the worst pool counts. `None`: no seed has it.
+    pub fn figure(&self, name: &str) -> Option<Figure> {
+        let (name, mut all) = (Name::parse(name)?, Collector::default());
+        let is_meant = |it: &Name| {
+            it.metric == name.metric
+                && name.subject.covers(&it.subject)
+                && [&Scope::Run, &it.scope].contains(&&name.scope)
         };
-        Run {
-            datacenters: self.datacenters.iter().map(of_pool).collect(),
-            wan: self.wan.as_ref().map(of_pool),
-            routes: self.routes_by_seed[index].clone(),
+        for run in self.samples() {
+            let own = &mut run.iter().filter(|it| is_meant(&it.0)).map(|it| it.1);
+            match Sample::worst(own, name.metric.is(MORE)) {
+                Sample::Absent => {}
+                worst @ (Sample::Is(_) | Sample::AtLeast(_) | Sample::Never) => {
+                    all.add(name.clone(), worst)
+                }
+            }
         }
+        all.series.first().map(Figure::of)
+    }
+
+    /// The state in which the whole cluster ended.
+    pub fn ending(&self) -> Ending {
+        self.samples().collect()
     }
 
     /// The pool that has the verdict and the invariants of the whole scenario.
@@ -135,7 +159,8 @@ pub struct Shown {
 
 impl<'a> PoolSummary<'a> {
     pub fn new(scenario: &'a Scenario, mut results: Vec<SeedResult>, timing: &Timing) -> Self {
-        let values: Vec<_> = results.iter().map(|run| Values::of(scenario, run)).collect();
+        let values: Vec<_> =
+            results.iter().map(|run| metric_table::measure(scenario, run)).collect();
         let mut excuses = Excuses::default();
         results.iter().for_each(|run| excuses.add(&run.excuses));
         let history = results.iter_mut().find_map(|it| it.history.take());
@@ -149,7 +174,7 @@ impl<'a> PoolSummary<'a> {
             let readings = writes.iter().map(|it| it.impact.reading_for(objective));
             Quantiles::of(readings.map(|it| it.sample(objective.measure)))
         };
-        let mut outcome = Outcome::new(scenario, &results, &values, &counts, timing.clone());
+        let mut outcome = Outcome::new(scenario, &results, &counts, timing.clone());
         add_traffic_figures(scenario, &server_peaks, &mut outcome.expects);
         let (writes, under_serf) = (WriteFigures::of(writes), Vec::new());
         let cluster_size = SizeFigures::all(&results);
@@ -207,9 +232,41 @@ impl<'a> PoolSummary<'a> {
         programs.fold(command, |command, it| command.flag("--real", it.display()))
     }
 
-    /// A metric over all seeds; `None`: it does not apply.
+    /// A figure of the pool over the seeds, or the failover over all losses of a leader.
+    pub fn over(&self, metric: &Metric) -> Statistic {
+        let parts = self.values.iter().flat_map(|it| it.parts(metric.kind));
+        Statistic::of(&mut parts.map(|it| it.sample(metric)))
+    }
+
+    /// A figure of one subject over all its cases in all seeds, such as all crashes.
+    pub fn over_all(&self, subject: &Subject, metric: &Metric) -> Statistic {
+        Statistic::of(&mut self.values.iter().flat_map(|it| it.samples(subject, metric)))
+    }
+
+    /// The quantiles of [`Self::over`]; `None`: it does not apply.
     pub fn quantiles(&self, metric: &Metric) -> Option<Quantiles> {
-        Some(metric.over(&self.values).quantiles().clone()).filter(|it| it.seeds > 0)
+        Some(self.over(metric).quantiles().clone()).filter(|it| it.seeds > 0)
+    }
+
+    /// The sum of a count over the seeds.
+    pub fn total(&self, metric: &Metric) -> usize {
+        self.values.iter().map(|it| it.count(metric)).sum()
+    }
+
+    /// Each event, or each departure.
+    pub fn occurrences(&self, kind: Kind) -> Vec<Occurrence<'_>> {
+        Occurrence::all(&self.values, kind)
+    }
+
+    /// The state in which this pool ended.
+    pub fn ending(&self) -> Ending {
+        self.values.iter().map(|it| named(&[(Scope::Run, it.clone())])).collect()
+    }
+
+    /// The position of the first seed with the largest count, and the number of seeds in which it is not 0. `None`: there is none.
+    pub fn most(&self, metric: &Metric) -> Option<(usize, usize)> {
+        let affected = self.values.iter().enumerate().filter(|it| it.1.count(metric) > 0);
+        Some((affected.clone().rev().max_by_key(|it| it.1.count(metric))?.0, affected.count()))
     }
 
     /// The median member list in words. Each length has the time at which the median seed reached it, not that of its sample.
@@ -283,16 +340,14 @@ impl<'a> PoolSummary<'a> {
 
     /// The false positives of the worst seed, and details: `against 5 nodes, …`. `None`: no seed has any.
     pub fn false_positives(&self) -> Option<(u64, String)> {
-        let seeds = self.outcome.seeds.iter().zip(&self.values);
-        let affected = seeds.filter(|(_, it)| it.count(FALSE_FAILURES) > 0);
-        let (seed, worst) =
-            affected.clone().rev().max_by_key(|(_, it)| it.count(FALSE_FAILURES))?;
+        let (index, affected) = self.most(FALSE_FAILURES)?;
+        let (seed, worst) = (self.results[index].seed, &self.values[index]);
         let nodes = worst.count(FALSE_FAILED);
         let mut text = format!("against {nodes} node{}", if nodes == 1 { "" } else { "s" });
         if let (Some(healthy), Some(degraded)) = (worst.get(BY_HEALTHY), worst.get(BY_DEGRADED)) {
             text += &format!(", {healthy} by healthy and {degraded} by degraded members");
         }
-        if let (affected, all @ 2..) = (affected.count(), self.values.len()) {
+        if let all @ 2.. = self.values.len() {
             text += &format!(" (seed {seed}, the worst; {affected} of {all} seeds have any)");
         }
         Some((worst.count(FALSE_FAILURES) as u64, text))

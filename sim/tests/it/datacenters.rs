@@ -66,7 +66,7 @@ fn played(sets: &[&str]) -> Run {
 }
 
 fn routes(run: &Run) -> &[Route; 3] {
-    run.routes[0][..].try_into().expect("three groups")
+    run.datacenters[0].routes[..].try_into().expect("three groups")
 }
 
 #[test]

@@ -8,6 +8,7 @@ use uwasa_core::tags::Tags;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_engine::net::topology::Topology;
 use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_scenario::figures::EVENT_T100;
 use uwasa_sim_scenario::{
     Degradation, Expect, ExpectKind, Fault, FaultKind, JoinPlan, Latency, Link, Nanos, Network,
     NodeIndex, NodeSpec, OnDisk, Scenario, Spec, Start, Work, WorkKind,
@@ -292,14 +293,16 @@ fn a_node_that_crashes_while_an_event_spreads_spoils_no_figure() {
     let crash = fault(10 * S + MS, None, FaultKind::Crash { nodes: vec![7] });
     let cluster = spec(&warm_deploy(vec![crash]));
     let runs = vec![run_pool(&cluster, 1), run_pool(&cluster, 2)];
-    let PoolSummary { results, outcome, .. } =
-        PoolSummary::new(cluster.root(), runs, &Timing::default());
-    let expect = &outcome.expects[0];
+    let pool = PoolSummary::new(cluster.root(), runs, &Timing::default());
+    let expect = &pool.outcome.expects[0];
     assert!(expect.met, "{expect:?}");
     let figures = expect.figures.as_ref().expect("a time per seed");
     assert_eq!(figures.never, 0, "{}", expect.measured);
     assert!(figures.max.is_some_and(|max| max > 0.0 && max < 5.0), "{}", expect.measured);
-    assert_eq!((results[0].events[0].audience, outcome.events[0].t100.never), (19, 0));
+    assert_eq!(
+        (pool.results[0].events[0].audience, pool.over(EVENT_T100).quantiles().never),
+        (19, 0)
+    );
 }
 
 #[test]

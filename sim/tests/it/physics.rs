@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 use toml::Table;
-use uwasa_sim_engine::results::metric_table::Values;
+use uwasa_sim_engine::results::metric_table::{Kind, measure};
 use uwasa_sim_engine::results::metrics::SeedResult;
 use uwasa_sim_engine::run::{Options, run};
 use uwasa_sim_lab::generate::generate;
@@ -49,7 +49,7 @@ fn with_faults(text: &str, seed: u64, faults: &[String]) -> (Value, SeedResult) 
     }
     let spec = Spec::of(&document.to_string());
     let run = run(&spec, seed, &Options::unchecked()).into_root();
-    (serde_json::json!(Values::of(spec.root(), &run)), run)
+    (serde_json::json!(measure(spec.root(), &run).parts(Kind::Pool).next()), run)
 }
 
 #[test]

@@ -14,6 +14,7 @@ use uwasa_sim_engine::run::Run;
 use uwasa_sim_report::{ReportError, Rerun};
 use uwasa_sim_scenario::config_files::Configured;
 use uwasa_sim_scenario::{Command, Source, Spec, one_line};
+use uwasa_sim_summary::Ending;
 
 use super::config_flags::{ConfigFlags, announce};
 use super::run::Seeds;
@@ -108,6 +109,7 @@ struct Side<'a> {
     file: &'a PathBuf,
     sets: &'a [String],
     config_hash: String,
+    ended: &'a Ending,
 }
 
 /// Loads both scenarios, each with the shared configuration files and then its own.
@@ -163,6 +165,7 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
             file: files[at],
             sets: &sets[at],
             config_hash: format!("{:016x}", spec.root().config_hash),
+            ended: &compared.sides[at].goals.1,
         };
         print_json(&compared, [side(0, &a), side(1, &b)], console);
     } else {

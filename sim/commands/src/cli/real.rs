@@ -74,7 +74,7 @@ impl RealBatch<'_> {
                 Exit::Failed
             })?
             .into_iter()
-            .map(|(run, it)| (Run { datacenters: vec![run], wan: None, routes: Vec::new() }, it))
+            .map(|(run, it)| (Run { datacenters: vec![run], wan: None }, it))
             .unzip();
         let timing = Timing::new(began.elapsed(), root.duration, runs.len(), 1);
         let mut summary = Summary::new(spec, runs, &timing);

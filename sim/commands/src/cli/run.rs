@@ -399,7 +399,7 @@ fn document(summary: &Summary<'_>) -> serde_json::Result<Value> {
         run["trace_hashes"] =
             pool.results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect();
         run["replay"] = json!(missed.map(|seed| pool.replay_command(seed)));
-        run["report"] = json!([]);
+        (run["ended"], run["report"]) = (json!(pool.ending()), json!([]));
         if let Some(real) = &pool.real {
             (run["real"], run["trace_hashes"]) = (to_value(real)?, json!([]));
         }
@@ -408,6 +408,7 @@ fn document(summary: &Summary<'_>) -> serde_json::Result<Value> {
     let Summary { datacenters, wan, routes, .. } = summary;
     let mut run = of_pool(summary.root(), datacenters.iter().find_map(PoolSummary::first_miss))?;
     if wan.is_some() {
+        run["ended"] = json!(summary.ending());
         run["datacenters"] =
             datacenters.iter().map(|it| of_pool(it, it.first_miss())).collect::<Result<_, _>>()?;
     }

@@ -341,7 +341,7 @@ fn suite(name: String, outcome: &Outcome, kept: &[JsonFailure], elapsed: Duratio
         };
         (format!("invariant {name}"), verdict)
     });
-    Suite { name, seconds: elapsed.as_secs_f64(), cases: cases.collect() }
+    Suite { name, seconds: elapsed.as_secs_f64(), properties: Vec::new(), cases: cases.collect() }
 }
 
 fn per_minute(tally: &Tally, elapsed: Duration) -> u64 {

@@ -13,10 +13,10 @@ use serde::Serialize;
 use uwasa_core::rng::Rng;
 use uwasa_sim_base::count;
 use uwasa_sim_base::statistics::bootstrap_means;
-use uwasa_sim_engine::results::metric_table::Unit;
-use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::metric_table::{Kind, Unit};
+use uwasa_sim_engine::results::statistic::{Quantiles, Sample};
 
-use crate::study::sweep::{Name, Series};
+use crate::study::sweep::{Collector, Name, Series};
 
 pub(crate) use page::page;
 pub(crate) use sides::{Compared, LETTERS, Side};
@@ -93,43 +93,50 @@ impl Comparison {
     /// `a` and `b` have the series of each run, for the same seeds in the same order.
     pub fn of(a: &[Vec<Series>], b: &[Vec<Series>]) -> Self {
         let (mut metrics, mut names, mut only_a) = (Vec::new(), Vec::new(), Vec::new());
-        let mut b = per_seed(b);
-        for Series { name, unit, samples, is_lower_bound } in per_seed(a) {
-            let Some(at) = b.iter().position(|it| it.name == name) else {
+        let mut only_b = per_seed(b);
+        for Series { name, .. } in per_seed(a) {
+            // A seed that lacks a figure on one side, such as one without the loss of a leader, makes no pair.
+            let find = |run: &[Series]| run.iter().find(|it| it.name == name).map(of_seed);
+            let pairs = a.iter().zip(b).filter_map(|(a, b)| Some((find(a)?, find(b)?)));
+            let sides = <[Vec<Sample>; 2]>::from(pairs.unzip::<_, _, Vec<_>, Vec<_>>());
+            if sides[0].is_empty() {
                 only_a.push(name.to_string());
                 continue;
-            };
-            let stream = metrics.len() as u64;
-            let other = b.remove(at);
-            let mut metric = metric(stream, &name.to_string(), unit, &samples, &other.samples);
-            doubt_lower_bounds(&mut metric, [is_lower_bound, other.is_lower_bound]);
+            }
+            only_b.retain(|it| it.name != name);
+            let [in_a, in_b] =
+                sides.each_ref().map(|all| Vec::from_iter(all.iter().map(|it| it.value())));
+            let mut metric =
+                metric(metrics.len() as u64, &name.to_string(), name.metric.unit, &in_a, &in_b);
+            doubt_lower_bounds(
+                &mut metric,
+                sides.map(|all| all.iter().any(|it| matches!(it, Sample::AtLeast(_)))),
+            );
             metrics.push(metric);
             names.push(name);
         }
-        Self { metrics, only_a, only_b: b.iter().map(|it| it.name.to_string()).collect(), names }
+        Self {
+            metrics,
+            only_a,
+            only_b: only_b.iter().map(|it| it.name.to_string()).collect(),
+            names,
+        }
     }
 }
 
-/// One number per seed and figure: the mean of its samples, `None` if one of them never happened.
+/// The mean of the samples of one run, or "never" if one of them never happened.
+fn of_seed(it: &Series) -> Sample {
+    let known: Option<Vec<f64>> = it.samples.iter().copied().collect();
+    Sample::from(known.as_deref().map(mean)).unended_if(it.is_lower_bound)
+}
+
+/// One sample of each figure for each seed that has it. The member count over time is no single figure.
 fn per_seed(runs: &[Vec<Series>]) -> Vec<Series> {
-    let mut all: Vec<Series> = Vec::new();
-    for (index, run) in runs.iter().enumerate() {
-        for Series { name, unit, samples, is_lower_bound } in run {
-            let known: Option<Vec<f64>> = samples.iter().copied().collect();
-            let at = all.iter().position(|it| it.name == *name).unwrap_or_else(|| {
-                all.push(Series {
-                    name: name.clone(),
-                    unit: *unit,
-                    samples: vec![None; runs.len()],
-                    is_lower_bound: false,
-                });
-                all.len() - 1
-            });
-            all[at].samples[index] = known.as_deref().map(mean);
-            all[at].is_lower_bound |= is_lower_bound;
-        }
+    let mut all = Collector::default();
+    for it in runs.iter().flatten().filter(|it| it.name.metric.kind != Kind::Moment) {
+        all.add(it.name.clone(), of_seed(it));
     }
-    all
+    all.series
 }
 
 fn metric(stream: u64, name: &str, unit: Unit, a: &[Option<f64>], b: &[Option<f64>]) -> Metric {

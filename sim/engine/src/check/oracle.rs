@@ -81,6 +81,12 @@ pub struct Scalars {
     pub(crate) converged_at: Option<Nanos>,
     /// The end of the last fault that this seed has drawn.
     pub(crate) last_fault: Option<Nanos>,
+    /// When all live members first saw exactly each other, and whether they do at the end.
+    pub(crate) formed_at: Option<Nanos>,
+    pub(crate) ends_exact: bool,
+    /// The most failed members that one live node lists at the end.
+    pub(crate) failed_listed: usize,
+    pub(crate) cross_zone_bytes: u64,
 }
 
 /// Everything measured about membership and events.
@@ -548,6 +554,7 @@ impl Oracle {
         }
         if self.boots_left == 0 && self.matrix.is_exact() {
             self.exact_since.get_or_insert(now);
+            self.scalars.formed_at.get_or_insert(now);
         } else if let Some(since) = self.exact_since.take() {
             self.recovery.broken(since, now);
         }
@@ -564,10 +571,16 @@ impl Oracle {
         self.scalars.converged_at.or(self.exact_since)
     }
 
-    pub(crate) fn scalars(&self) -> Scalars {
-        let mut scalars = self.scalars;
-        scalars.converged_at = self.converged_at();
-        scalars
+    pub(crate) fn scalars(&self, nodes: &[Option<Node>]) -> Scalars {
+        let members = (0..).zip(nodes).take(self.away.len());
+        let live =
+            members.filter(|it| self.matrix.live().contains(it.0)).filter_map(|it| it.1.as_ref());
+        Scalars {
+            converged_at: self.converged_at(),
+            ends_exact: self.exact_since.is_some(),
+            failed_listed: live.map(|it| it.info().failed).max().unwrap_or(0),
+            ..self.scalars
+        }
     }
 
     /// The run ends: what is converged now counts.

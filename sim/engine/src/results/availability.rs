@@ -1,6 +1,7 @@
 //! What clients experience, by zone: outages, latency, lost locks and wrong answers about services.
 
 mod instances;
+mod leadership;
 mod locks;
 mod lookups;
 mod outages;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 use uwasa_sim_scenario::{Connection, Measure, Nanos, NodeIndex, Scenario, Servers};
 
 use self::instances::Instances;
+use self::leadership::Leadership;
 use self::locks::Locks;
 use self::lookups::Lookups;
 use self::outages::{Collector, Request, Symptom, Track};
@@ -41,6 +43,7 @@ pub(crate) type Reaches<'a> = &'a dyn Fn(NodeIndex, NodeIndex) -> bool;
 #[derive(Debug)]
 pub(crate) struct Availability {
     leaders: Outages,
+    leadership: Leadership,
     connections: Vec<Connection>,
     collector: Collector,
     /// The clients that write or read, by host and client.
@@ -73,6 +76,7 @@ impl Availability {
         let first_fault = faults.chain(plan.actions.iter().map(|action| action.at)).min();
         Self {
             leaders: Outages::new(plan.election),
+            leadership: Leadership::default(),
             connections: plan.connections(),
             watches: Watches::new(plan, zone_of.len()),
             instances: Instances::new(plan),
@@ -93,6 +97,7 @@ impl Availability {
 
     pub(crate) fn observe(&mut self, moment: Moment, fact: &ServerFact, reaches: Reaches<'_>) {
         self.leaders.observe(moment, fact);
+        self.leadership.observe(moment, fact, self.collector.first_fault);
         self.locks.observe(moment, fact);
         self.overlaps.observe(moment, fact);
         self.lookups.observe(moment, fact);
@@ -168,6 +173,7 @@ impl Availability {
         self.watches.finish(&mut self.collector);
         self.instances.finish(&services, &mut self.collector);
         let mut writes = self.leaders.finish();
+        (writes.without_leader, writes.has_leader) = self.leadership.finish(now);
         writes.latencies = std::mem::take(&mut self.collector.latencies);
         let (mut zones, outages) = self.collector.finish(&services);
         // A zone whose clients only waited for a lock has lost none. If nobody ever held one, that says nothing.

@@ -1,117 +1,269 @@
-//! The table of metrics: the numbers that one run yields for each gossip pool.
-//!
-//! To add a metric, add an entry to the table and to the scenario's `FIGURES`.
-//! It then appears in the terminal, `report.html`, `summary.json`, `--json`,
-//! `sim sweep` and `sim compare`, because each of them calls [`walk`]. If no run has its data yet, measure it in a field of
-//! the oracle's `Scalars`.
+//! Computes every row of the table of figures from one run. All outputs only select and format these values.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::Value;
-use uwasa_core::collections::CollectTree as _;
-use uwasa_sim_base::{count, seconds};
-use uwasa_sim_scenario::{Measure, Nanos, Scale, Scenario};
+use uwasa_core::collections::{CollectTree as _, Order as _};
+use uwasa_sim_base::{count, reached, seconds};
+pub use uwasa_sim_scenario::figures::*;
+use uwasa_sim_scenario::{Measure, Nanos, Scenario, Start};
 
-use super::cut_events::cut_events;
-use super::metrics::{QuerySpread, Replies, SeedResult, Split};
-use super::query_names::Share;
-use super::statistic::{Sample, Statistic};
+use super::cut_events::{Fate, cut_events, fates};
+use super::metrics::impact::{Impact, Zone};
+use super::metrics::{
+    Departure, EventSpread, QuerySpread, Replies, Route, SeedResult, Split, Standing,
+};
+use super::query_names::{Share, query_names};
+use super::statistic::Sample;
+use super::values::{Part, Values};
 use crate::observer::Protocol;
 
-/// Declares a constant for each entry, and the list of all.
-macro_rules! metrics {
-    ($($name:ident = $metric:expr;)*) => {
-        $(pub const $name: &Metric = &$metric;)*
-        const ALL: &[&Metric] = &[$($name),*];
+/// The figures of one pool in one run.
+pub fn measure(pool: &Scenario, run: &SeedResult) -> Values {
+    let mut parts = Vec::from_iter(run.events.iter().map(of_event));
+    for it in query_names(std::slice::from_ref(run)) {
+        let cells = [(ACKS, it.acks), (RESPONSES, it.responses)]
+            .map(|(metric, it)| (metric, known(it.percent())));
+        parts.push(Part::new(Subject::Query(it.name.into()), &cells));
+    }
+    parts.extend(run.departures.iter().map(of_departure));
+    let mut own = Part::new(Subject::Pool, &[]);
+    for add in [add_membership, add_traffic, add_ending, add_splits, add_work] {
+        add(&mut own, pool, run);
+    }
+    own.cells.order_by_key(|(metric, _)| all().position(|it| it == *metric));
+    parts.push(own);
+    for it in &run.recovery.cluster_size {
+        let at = Subject::Moment(format!("{}s", seconds(it.at)));
+        parts.push(Part::new(at, &[(MEMBERS_SEEN, it.seen_median.into())]));
+    }
+    if let Some(writes) = &run.writes {
+        let zones = writes.impact.zones.iter().filter(|it| !it.measures.is_empty());
+        parts.extend(zones.map(|it| of_zone(it, &writes.impact)));
+        parts.extend(
+            writes.again.iter().map(|it| Part::new(Subject::Pool, &[(FAILOVER, time(*it))])),
+        );
+    }
+    parts.extend(route_names(pool).into_iter().zip(&run.routes).map(of_route));
+    Values(parts)
+}
+
+fn time(nanos: Option<Nanos>) -> Sample {
+    nanos.map(seconds).into()
+}
+
+/// A figure that does not apply without a value.
+fn known(value: Option<f64>) -> Sample {
+    value.map_or(Sample::Absent, Sample::Is)
+}
+
+fn of_event(it: &EventSpread) -> Part {
+    let until = |delays: &[Nanos], permille| time(reached(delays, it.audience, permille));
+    let times = [(EVENT_T50, 500), (EVENT_T95, 950), (EVENT_T99, 990), (EVENT_T100, 1_000)];
+    let times = times.map(|(metric, permille)| (metric, until(&it.delays, permille)));
+    let mut part = Part::new(Subject::Event(it.name.clone()), &times);
+    part.add(EVENT_PACKETS, it.packets_per_node);
+    // Real agents do not show when they have a coalesced event.
+    let received = it.coalescing.as_ref().map(|it| it.received.as_ref());
+    part.add_some(
+        EVENT_RECEIVED,
+        received.map(|it| it.map_or(Sample::Absent, |it| until(it, 1_000))),
+    );
+    part
+}
+
+fn of_departure(it: &Departure) -> Part {
+    // If no node listed the host any more, all knew at once.
+    let until = |permille| {
+        time(reached(&it.delays, it.observers, permille).or((it.observers == 0).then_some(0)))
     };
+    let (subject, suspected) = match it.kind {
+        "crash" => (Subject::Crash, time(it.first_suspicion)),
+        _ => (Subject::Leave, Sample::Absent),
+    };
+    let cells = [
+        (FIRST_SUSPICION, suspected),
+        (KNOWN_FIRST, until(0)),
+        (KNOWN_T50, until(500)),
+        (KNOWN_T100, until(1_000)),
+    ];
+    Part { host: it.node.clone(), ..Part::new(subject, &cells) }
 }
 
-metrics! {
-    CONVERGED_AT = metric("converged_at", "Time to first convergence", Unit::Seconds,
-        |_, run| run.converged_at.map(seconds)).placed();
-    LAST_FAULT = metric("last_fault", "End of the last fault", Unit::Seconds,
-        last_fault).placed();
-    RECOVERY = metric("whole_again", "Time to converge after the last fault", Unit::Seconds,
-        |_, run| run.recovery.whole_again.map(seconds)).only_with(LAST_FAULT).placed();
-    FALSE_FAILURES = metric("false_failures", "False positives (live, reachable nodes declared dead)", Unit::Count,
-        |_, run| Some(count(run.false_failures.len()))).placed();
-    BY_HEALTHY = metric("false_failures_by_healthy", "False positives by healthy observers", Unit::Count,
-        |_, run| Some(count(run.recovery.false_failures_told_by(false)))).placed();
-    BY_DEGRADED = metric("false_failures_by_sick", "False positives by degraded observers", Unit::Count,
-        |_, run| Some(count(run.recovery.false_failures_told_by(true)))).placed();
-    FALSE_FAILED = metric("false_failed", "Nodes with a false positive", Unit::Count,
-        falsely_failed_nodes).placed();
-    BYTE_RATE = metric("bytes_per_node_second", "Bytes sent per live node and second", Unit::BytesPerSecond,
-        bytes_per_node_second).placed();
-    BYTES = metric("bytes_per_node", "Bytes sent per live node", Unit::Mean,
-        |_, run| Some(run.bytes_per_node.iter().sum())).placed();
-    RTT_ERROR = metric("rtt_error", "RTT estimation error (median pair, last sample)", Unit::Percent,
-        |_, run| Some(100.0 * run.coordinates.last()?.own.p50)).placed();
-    DATAGRAMS = metric("datagrams", "Datagrams sent", Unit::Count,
-        |_, run| Some(run.totals.datagrams_sent as f64)).placed();
-    PROBES_FAILED = metric("probes_failed", "Probe rounds that failed", Unit::Count,
-        |_, run| Some(run.totals.probes_failed as f64)).placed();
-    SUSPICIONS = metric("suspicions", "Suspicions started", Unit::Count,
-        |_, run| Some(run.totals.suspicions as f64)).placed();
-    REFUTATIONS = metric("refutations", "Refutations", Unit::Count,
-        |_, run| Some(run.totals.refutations as f64)).placed();
-    FLAPS = metric("flaps", "flaps", Unit::Count, |_, run| Some(run.membership.flaps as f64));
-    MEMBER_EVENTS = metric("member_events_per_node", "member events per node", Unit::Mean,
-        |pool, run| Some(run.membership.member_events as f64 / count(pool.members().len())));
-    QUERY_ACKS = metric("query_acks", "query acks", Unit::Percent,
-        |_, run| replied(run, |it| it.acks.as_ref())).optional();
-    QUERY_RESPONSES = metric("query_responses", "query responses", Unit::Percent,
-        |_, run| replied(run, |it| it.responses.as_ref())).optional();
-    SPLIT_BEGAN = metric("split_began", "Start of the first split", Unit::Seconds,
-        |_, run| splits(run).first().map(|it| seconds(it.at))).optional().placed();
-    SPLIT_DETECTED = metric("split_detected", "split detected", Unit::Seconds,
-        |_, run| slowest_detection(run, |it| it.progress.detected)).optional().only_with(SPLIT_BEGAN);
-    SPLIT_MOSTLY_DETECTED = metric("split_mostly_detected", "Split detected by 99 % of the pairs", Unit::Seconds,
-        |_, run| slowest_detection(run, |it| it.mostly_detected)).optional().only_with(SPLIT_BEGAN).placed();
-    SPLIT_HEALED = metric("split_healed", "End of the last split", Unit::Seconds,
-        |pool, run| healed(pool, splits(run)).last()?.healed.map(seconds)).optional().placed();
-    SPLIT_MERGED = metric("split_merged", "split merged", Unit::Seconds,
-        slowest_merge).optional().only_with(SPLIT_HEALED);
-    UNDETECTED = metric("splits_undetected", "undetected splits", Unit::Count,
-        |_, run| missing(splits(run), |it| it.progress.detected)).optional();
-    UNMERGED = metric("splits_unmerged", "unmerged splits", Unit::Count,
-        |pool, run| missing(&healed(pool, splits(run)), |it| it.progress.merged)).optional();
-    SPLIT_NOTICED = metric("split_noticed", "pairs that noticed", Unit::Percent,
-        |_, run| splits(run).iter().filter_map(|it| it.progress.noticed_percent()).reduce(f64::min)).optional();
-    OWN_SIDE = metric("own_side_verdicts", "own-side verdicts", Unit::Count,
-        |_, run| splits(run).first().map(|_| count(splits(run).iter().map(|it| it.progress.dropped).sum()))).optional();
-    LATE_VERDICTS = metric("late_verdicts", "late verdicts", Unit::Count,
-        |_, run| run.membership.splits.as_ref().map(|_| run.membership.late_verdicts as f64)).optional();
-    SPLIT_EVENTS = metric("split_events", "Events sent while a link was cut", Unit::Count,
-        |_, run| Some(count(cut_events(run).len())).filter(|it| *it > 0.0)).optional().placed();
-    SPLIT_DELIVERED = metric("split_delivered", "split delivered", Unit::Seconds,
-        slowest_delivery).optional().only_with(SPLIT_EVENTS);
-    GOSSIP_RATE = metric("gossip_bytes_per_second", "gossip traffic", Unit::BytesPerSecond,
-        |pool, run| Some(rate(pool, run.traffic.as_ref()?.bytes(Protocol::Gossip)))).optional();
-    RAFT_RATE = metric("raft_bytes_per_second", "Raft traffic", Unit::BytesPerSecond,
-        |pool, run| Some(rate(pool, run.traffic.as_ref()?.bytes(Protocol::Raft)))).optional();
-    RPC_RATE = metric("rpc_bytes_per_second", "RPC traffic", Unit::BytesPerSecond,
-        |pool, run| Some(rate(pool, run.traffic.as_ref()?.bytes(Protocol::Rpc)))).optional();
-    WAN_RATE = metric("wan_bytes_per_second", "WAN traffic", Unit::BytesPerSecond,
-        |pool, run| Some(rate(pool, run.traffic.as_ref()?.wan?))).optional();
-    BUSIEST_SERVER = metric("busiest_server_bytes_per_second", "busiest server", Unit::BytesPerSecond,
-        |pool, run| Some(rate(pool, run.traffic.as_ref()?.busiest_server()?))).optional();
-    SERVER_PEAK = metric("server_peak_bytes_per_second", "peak of a server", Unit::BytesPerSecond,
-        |_, run| Some(run.traffic.as_ref()?.server_peak() as f64)).optional();
+fn add_membership(own: &mut Part, pool: &Scenario, run: &SeedResult) {
+    let (it, totals) = (&run.membership, &run.totals);
+    let subjects: BTreeSet<_> = run.false_failures.iter().map(|it| &it.subject).collect_tree();
+    let (reachable, paused) =
+        (run.false_failures.len() as u64, it.paused_verdicts.values().sum::<u64>());
+    own.add(FALSE_FAILED, subjects.len());
+    own.add(FALSE_FAILURES, reachable);
+    own.add(BY_HEALTHY, run.recovery.false_failures_told_by(false));
+    own.add(BY_DEGRADED, run.recovery.false_failures_told_by(true));
+    own.add(PAUSED_VERDICTS, paused);
+    own.add_some(LATE_VERDICTS, it.splits.as_ref().map(|_| it.late_verdicts));
+    own.add(WRONG_VERDICTS, it.late_verdicts + reachable + paused);
+    own.add(ACCUSED, it.accused.len());
+    own.add(FLAPS, it.flaps);
+    own.add(MEMBER_EVENTS, it.member_events as f64 / count(pool.members().len()));
+    own.add_some(MEMBERS_MISSING, most_missing(pool, run));
+    own.add_some(OWN_NOTICE, run.mass_failures.first_at.map(seconds));
+    own.add(FAILED_LISTED, run.scalars.failed_listed);
+    own.add(PROBES_FAILED, totals.probes_failed);
+    own.add(SUSPICIONS, totals.suspicions);
+    own.add(REFUTATIONS, totals.refutations);
+    let errors = run.coordinates.last().map(|it| it.own);
+    own.add(RTT_ERROR, known(errors.map(|it| 100.0 * it.p50)));
+    own.add_some(RTT_ERROR_P95, errors.map(|it| 100.0 * it.p95));
 }
 
-fn last_fault(pool: &Scenario, run: &SeedResult) -> Option<f64> {
-    if pool.draws_per_seed() { run.scalars.last_fault } else { pool.last_fault() }.map(seconds)
+/// How many running members the average list lacked in the worst moment from the first fault on.
+fn most_missing(pool: &Scenario, run: &SeedResult) -> Option<f64> {
+    let first = pool.faults.iter().map(|fault| fault.at).min()?;
+    // A seed that draws its own faults may have its first one earlier.
+    let first =
+        run.converged_at.filter(|_| pool.draws_per_seed()).map_or(first, |it| it.min(first));
+    let after = run.convergence.iter().filter(|it| it.at >= first);
+    run.convergence.first().map(|_| after.map(|it| it.unlisted()).fold(0.0, f64::max))
 }
 
-fn rate(pool: &Scenario, bytes: u64) -> f64 {
-    bytes as f64 / seconds(pool.duration)
+fn add_traffic(own: &mut Part, pool: &Scenario, run: &SeedResult) {
+    let rate = |bytes: u64| bytes as f64 / seconds(pool.duration);
+    let (bytes, buckets): (f64, _) = (run.bytes_per_node.iter().sum(), run.bytes_per_node.len());
+    own.add(BYTES, bytes);
+    own.add(
+        BYTE_RATE,
+        (buckets > 0).then(|| bytes / (count(buckets) * seconds(pool.series_bucket))),
+    );
+    own.add(DATAGRAMS, run.totals.datagrams_sent);
+    let node_seconds = count(pool.members().len()) * seconds(pool.duration);
+    own.add(DATAGRAM_RATE, run.totals.datagrams_sent as f64 / node_seconds);
+    own.add(DEEPEST_QUEUE, run.totals.deepest_queue);
+    own.add_some(
+        CROSS_ZONE_RATE,
+        (pool.network.regions.len() > 1).then(|| rate(run.scalars.cross_zone_bytes)),
+    );
+    let Some(traffic) = &run.traffic else { return };
+    own.add(GOSSIP_RATE, rate(traffic.bytes(Protocol::Gossip)));
+    own.add(RAFT_RATE, rate(traffic.bytes(Protocol::Raft)));
+    own.add(RPC_RATE, rate(traffic.bytes(Protocol::Rpc)));
+    own.add_some(WAN_RATE, traffic.wan.map(rate));
+    own.add_some(BUSIEST_SERVER, traffic.busiest_server().map(rate));
+    own.add(SERVER_PEAK, traffic.server_peak());
 }
 
-/// The replies to all queries, in percent of those that the matching live nodes owe.
-fn replied(run: &SeedResult, kind: fn(&QuerySpread) -> Option<&Replies>) -> Option<f64> {
-    Share::of(&mut run.queries.iter().filter_map(kind)).percent()
+fn add_ending(own: &mut Part, pool: &Scenario, run: &SeedResult) {
+    let last_fault = if pool.draws_per_seed() { run.scalars.last_fault } else { pool.last_fault() };
+    let recovery = last_fault.map_or(Sample::Absent, |_| time(run.recovery.whole_again));
+    let is_cold = matches!(pool.start, Start::Cold { .. }) && !pool.is_wan;
+    own.add_some(FORMED_AT, is_cold.then(|| time(run.scalars.formed_at)));
+    own.add(CONVERGED_AT, time(run.converged_at));
+    own.add(LAST_FAULT, known(last_fault.map(seconds)));
+    own.add(RECOVERY, recovery);
+    let is_exact = run.scalars.ends_exact;
+    let is_split = splits(run).last().is_some_and(|it| {
+        it.has_sides && (!is_repaired(it, pool) || it.progress.merged.is_none() && !is_exact)
+    });
+    own.add(ENDED_SPLIT, usize::from(is_split));
+    own.add(ENDED_CONVERGED, usize::from(is_exact && !is_split && recovery != Sample::Never));
+    own.add(HELD, usize::from(run.verdicts.iter().all(|it| it.held)));
+    own.add(BROKEN, run.invariants.iter().filter(|it| it.standing == Standing::Fail).count());
+}
+
+fn add_splits(own: &mut Part, pool: &Scenario, run: &SeedResult) {
+    let all = splits(run);
+    let Some(first) = all.first() else { return };
+    own.add(SPLIT_BEGAN, seconds(first.at));
+    own.add(SPLIT_DETECTED, slowest_detection(run, |it| it.progress.detected));
+    own.add(SPLIT_MOSTLY_DETECTED, slowest_detection(run, |it| it.mostly_detected));
+    own.add(UNDETECTED, all.iter().filter(|it| it.progress.detected.is_none()).count());
+    own.add_some(
+        SPLIT_NOTICED,
+        all.iter().filter_map(|it| it.progress.noticed_percent()).reduce(f64::min),
+    );
+    own.add(OWN_SIDE, all.iter().map(|it| it.progress.dropped).sum::<usize>());
+    let repaired = all.iter().filter(|it| is_repaired(it, pool));
+    let Some(last) = repaired.clone().next_back() else { return };
+    own.add(SPLIT_HEALED, time(last.healed));
+    own.add(SPLIT_MERGED, slowest_merge(pool, run));
+    own.add(UNMERGED, repaired.filter(|it| it.progress.merged.is_none()).count());
+}
+
+/// The figures of all events, queries and requests together.
+fn add_work(own: &mut Part, pool: &Scenario, run: &SeedResult) {
+    let replied = |kind: fn(&QuerySpread) -> Option<&Replies>| {
+        Share::of(&mut run.queries.iter().filter_map(kind)).percent()
+    };
+    own.add_some(QUERY_ACKS, replied(|it| it.acks.as_ref()));
+    own.add_some(QUERY_RESPONSES, replied(|it| it.responses.as_ref()));
+    let (fates, during_cuts) = (fates(pool, run), cut_events(run));
+    for (metric, fate) in [
+        (EVENTS_LOST, Fate::Lost),
+        (EVENTS_HELD_BACK, Fate::HeldBack),
+        (EVENTS_TRAVELLING, Fate::Travelling),
+    ] {
+        own.add_some(metric, fates.first().map(|_| fates.iter().filter(|it| **it == fate).count()));
+    }
+    // One event that has missed a node to which it had a path makes the time "never".
+    if let Some(slowest) =
+        during_cuts.iter().map(|it| it.time).reduce(|one, other| Some(one?.max(other?)))
+    {
+        own.add(SPLIT_EVENTS, during_cuts.len());
+        own.add(SPLIT_DELIVERED, time(slowest));
+    }
+    let Some(it) = &run.writes else { return };
+    own.add(ENDED_WITH_LEADER, usize::from(it.has_leader));
+    own.add(WITHOUT_LEADER, Sample::Is(seconds(it.without_leader)).unended_if(!it.has_leader));
+    own.add(LEADERS, it.leaders);
+    own.add(WRITES, it.acknowledged);
+    own.add(READS, it.reads);
+    own.add(UNANSWERED, it.unanswered);
+}
+
+fn of_zone(zone: &Zone, impact: &Impact) -> Part {
+    let (mut part, mut unresolved) = (Part::new(Subject::Zone(zone.name.clone()), &[]), 0_u64);
+    for (&measure, metric) in
+        Measure::ALL.iter().zip(OF_CLIENTS).filter(|it| zone.measures.contains(it.0))
+    {
+        let reading = impact.reading(measure, Some(&zone.name), None);
+        part.add(metric, Sample::from(reading.sample(measure)).unended_if(reading.unresolved));
+        unresolved += u64::from(reading.unresolved);
+    }
+    part.add(UNRESOLVED, unresolved);
+    part
+}
+
+/// One for each group of the pool's clients that ask other datacenters.
+fn route_names(pool: &Scenario) -> Vec<String> {
+    let Some((plan, all)) = pool.servers().and_then(|it| Some((it, it.federation.as_ref()?)))
+    else {
+        return Vec::new();
+    };
+    let plain = Vec::from_iter(plan.remote.iter().map(|group| {
+        let to = Vec::from_iter(group.datacenters.iter().map(|to| all.names[*to].as_str()));
+        let verb = group.verb.label().to_lowercase().replace(' ', "_");
+        format!("{}.{}.{verb}", all.names[all.index], to.join("+"))
+    }));
+    let numbered =
+        |(at, name): (usize, &String)| match plain[..=at].iter().filter(|it| *it == name).count() {
+            1 => name.clone(),
+            nth => format!("{name}_{nth}"),
+        };
+    plain.iter().enumerate().map(numbered).collect()
+}
+
+/// The times of failures are zero if no request failed, so that every seed has a value to compare.
+fn of_route((name, it): (String, &Route)) -> Part {
+    // Clients that could never send a request have no failures and no outage, but they were not served either.
+    let served = |sample| if it.requests > 0 { sample } else { Sample::Never };
+    let recovery = it.recovery.or((it.failed == 0).then_some(0)).filter(|_| !it.never_recovered);
+    let cells = [
+        (ROUTE_REQUESTS, it.requests.into()),
+        (ROUTE_FAILED, served(it.failed.into())),
+        (ROUTE_ANSWER, time(it.slowest_answer)),
+        (ROUTE_FAILURE, served(time(it.slowest_failure.or(Some(0))))),
+        (ROUTE_OUTAGE, served(time(Some(it.outage)).unended_if(it.is_unresolved))),
+        (ROUTE_RECOVERY, served(time(recovery))),
+    ];
+    Part::new(Subject::Route(name), &cells)
 }
 
 fn splits(run: &SeedResult) -> &[Split] {
@@ -121,14 +273,6 @@ fn splits(run: &SeedResult) -> &[Split] {
 /// Whether its network was repaired before the run ended.
 pub fn is_repaired(split: &Split, pool: &Scenario) -> bool {
     split.has_sides && split.healed.is_some_and(|at| at < pool.duration)
-}
-
-fn healed(pool: &Scenario, splits: &[Split]) -> Vec<Split> {
-    splits.iter().filter(|it| is_repaired(it, pool)).cloned().collect()
-}
-
-fn missing(splits: &[Split], time: fn(&Split) -> Option<Nanos>) -> Option<f64> {
-    splits.first().map(|_| count(splits.iter().filter(|it| time(it).is_none()).count()))
 }
 
 /// `None` also if a split that was not detected is still open, or has lasted longer than that.
@@ -149,209 +293,4 @@ fn slowest_merge(pool: &Scenario, run: &SeedResult) -> Option<f64> {
     missed
         .all(|(it, next)| it.healed.is_some_and(|at| next - at <= slowest))
         .then(|| seconds(slowest))
-}
-
-/// `None` also if an event has missed a node to which it had a path.
-fn slowest_delivery(_: &Scenario, run: &SeedResult) -> Option<f64> {
-    let times = cut_events(run).into_iter().map(|it| it.time);
-    times.reduce(|one, other| Some(one?.max(other?)))?.map(seconds)
-}
-
-fn falsely_failed_nodes(_: &Scenario, run: &SeedResult) -> Option<f64> {
-    let nodes: BTreeSet<_> = run.false_failures.iter().map(|it| &it.subject).collect_tree();
-    Some(count(nodes.len()))
-}
-
-fn bytes_per_node_second(pool: &Scenario, run: &SeedResult) -> Option<f64> {
-    let buckets = &run.bytes_per_node;
-    let time = count(buckets.len()) * seconds(pool.series_bucket);
-    (time > 0.0).then(|| buckets.iter().sum::<f64>() / time)
-}
-
-/// The metrics of one output: those of its `layout`, then all that are not `placed`.
-pub fn walk(layout: &[&'static Metric]) -> Vec<&'static Metric> {
-    layout.iter().chain(ALL.iter().filter(|it| !it.is_placed)).copied().collect()
-}
-
-/// `None`: it never happened.
-type Read = fn(&Scenario, &SeedResult) -> Option<f64>;
-
-pub struct Metric {
-    /// Its name in `table.csv` and `sim compare`. JSON adds `_s` to that of a time.
-    pub key: &'static str,
-    pub label: &'static str,
-    pub unit: Unit,
-    read: Read,
-    only_with: Option<&'static Self>,
-    is_placed: bool,
-    is_optional: bool,
-}
-
-const fn metric(key: &'static str, label: &'static str, unit: Unit, read: Read) -> Metric {
-    Metric { key, label, unit, read, only_with: None, is_placed: false, is_optional: false }
-}
-
-impl Metric {
-    /// Shows it only where a layout names it. The released formats differ in their choice and order of metrics.
-    const fn placed(self) -> Self {
-        Self { is_placed: true, ..self }
-    }
-
-    /// Leaves it out of runs in which it has no value, unless the metric of [`Self::only_with`] has one.
-    const fn optional(self) -> Self {
-        Self { is_optional: true, ..self }
-    }
-
-    /// Leaves it out of the statistics of runs in which `other` has no value.
-    const fn only_with(self, other: &'static Self) -> Self {
-        Self { only_with: Some(other), ..self }
-    }
-
-    pub fn named(key: &str) -> &'static Self {
-        ALL.iter().find(|it| it.key == key).expect("the parser knows the same keys")
-    }
-
-    pub fn over(&self, runs: &[Values]) -> Statistic {
-        Statistic::of(&mut runs.iter().map(|it| it.sample(self)))
-    }
-
-    pub fn json_key(&self) -> String {
-        format!("{}{}", self.key, if self.unit.symbol() == "s" { "_s" } else { "" })
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Unit {
-    /// A whole number.
-    Count,
-    /// The mean of a count.
-    Mean,
-    Percent,
-    /// The time until something happens.
-    Seconds,
-    /// The time that something lasts, in seconds.
-    Duration,
-    /// The time that a request takes, in seconds.
-    Latency,
-    /// From 0 to 1.
-    Share,
-    PerSecond,
-    BytesPerSecond,
-}
-
-impl Unit {
-    pub const fn of(measure: Measure) -> Self {
-        match measure.scale() {
-            Scale::Outage => Self::Duration,
-            Scale::Latency => Self::Latency,
-            Scale::Count => Self::Count,
-            Scale::Share => Self::Share,
-        }
-    }
-
-    /// What follows a number.
-    pub const fn suffix(self) -> &'static str {
-        match self {
-            Self::Count | Self::Mean | Self::Share => "",
-            Self::Percent => " %",
-            Self::Seconds | Self::Duration | Self::Latency => " s",
-            Self::PerSecond => "/s",
-            Self::BytesPerSecond => " B/s",
-        }
-    }
-
-    pub fn symbol(self) -> &'static str {
-        self.suffix().trim_start()
-    }
-
-    pub const fn decimals(self) -> usize {
-        match self {
-            Self::Count | Self::BytesPerSecond => 0,
-            Self::Percent => 1,
-            Self::Latency | Self::Share => 4,
-            Self::Mean | Self::Seconds | Self::Duration | Self::PerSecond => 2,
-        }
-    }
-}
-
-/// The values of some metrics in one run. In JSON they are an object with the keys in this order.
-pub struct Values(pub Vec<(&'static Metric, Option<f64>)>);
-
-impl Values {
-    /// Reads every metric.
-    pub fn of(pool: &Scenario, run: &SeedResult) -> Self {
-        let all = ALL.iter().map(|it| (*it, (it.read)(pool, run)));
-        let is_due = |it: &Metric| it.only_with.is_some_and(|it| (it.read)(pool, run).is_some());
-        Self(all.filter(|(it, value)| value.is_some() || !it.is_optional || is_due(it)).collect())
-    }
-
-    /// Those of `metrics`, in their order.
-    pub fn select(&self, metrics: &[&'static Metric]) -> Self {
-        Self(metrics.iter().filter_map(|it| Some((*it, self.find(it)?))).collect())
-    }
-
-    /// A metric that was not stored is absent.
-    pub fn sample(&self, metric: &Metric) -> Sample {
-        let applies =
-            metric.is_optional || metric.only_with.is_none_or(|it| self.get(it).is_some());
-        self.find(metric).filter(|_| applies).map_or(Sample::Absent, Sample::from)
-    }
-
-    pub fn get(&self, metric: &Metric) -> Option<f64> {
-        self.find(metric).flatten()
-    }
-
-    /// The value of a [`Unit::Count`].
-    #[expect(clippy::cast_possible_truncation, reason = "a whole number below 2^53")]
-    pub fn count(&self, metric: &Metric) -> usize {
-        self.get(metric).unwrap_or(0.0) as usize
-    }
-
-    fn find(&self, metric: &Metric) -> Option<Option<f64>> {
-        self.0.iter().find(|(it, _)| it.key == metric.key).map(|(_, value)| *value)
-    }
-}
-
-impl Serialize for Values {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.iter().map(|&(metric, value)| {
-            let is_count = metric.unit == Unit::Count && value.is_some();
-            (
-                metric.json_key(),
-                if is_count { self.count(metric).into() } else { Value::from(value) },
-            )
-        }))
-    }
-}
-
-impl<'de> Deserialize<'de> for Values {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let object = BTreeMap::<String, Value>::deserialize(deserializer)?;
-        let stored = ALL.iter().filter_map(|it| {
-            Some(Option::deserialize(object.get(&it.json_key())?).map(|value| (*it, value)))
-        });
-        stored.collect::<Result<_, _>>().map(Self).map_err(serde::de::Error::custom)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_expectation_can_name_every_metric() {
-        use uwasa_sim_scenario::{FIGURES, Notation};
-        let notation = |it: &Metric| match it.unit.symbol() {
-            "s" => Notation::Time,
-            "%" => Notation::Share,
-            "B/s" => Notation::Rate,
-            _ => Notation::Number,
-        };
-        assert_eq!(Vec::from_iter(ALL.iter().map(|it| (it.key, notation(it)))), FIGURES);
-    }
-
-    #[test]
-    fn keys_are_unique() {
-        assert_eq!(ALL.iter().map(|it| it.key).collect::<BTreeSet<_>>().len(), ALL.len());
-    }
 }

@@ -7,11 +7,14 @@ mod route;
 pub mod servers;
 mod writes;
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use super::history::Document;
 use super::mass_failures::MassFailures;
+use super::statistic::Sample;
 use super::traffic::Traffic;
 use crate::check::oracle::Scalars;
 use crate::check::{Excuses, RareStates};
@@ -55,6 +58,10 @@ pub struct SeedResult {
     pub bytes_per_node: Vec<f64>,
     /// Verdict for each expectation, in order of the scenario.
     pub verdicts: Vec<Verdict>,
+    /// The value that each `figure` expectation has judged, by its position.
+    pub bounded: BTreeMap<usize, Sample>,
+    /// What the groups in `Servers::remote` saw; empty without other datacenters.
+    pub routes: Vec<Route>,
     /// Verdict for each invariant; empty if nobody checked them.
     pub invariants: Vec<Invariant>,
     /// Observations worth a sentence in the summary (wrong address announced, and the like).

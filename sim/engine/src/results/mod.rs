@@ -18,6 +18,7 @@ pub mod routes;
 mod run;
 pub mod statistic;
 pub mod traffic;
+pub mod values;
 pub mod words;
 
 pub use run::Run;

@@ -4,25 +4,8 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::metric_table::{self as table, Metric};
-
 /// Why an invariant is not checked in a real run.
 pub const NEEDS_INSIDE: &str = "not checked, because a real program does not show its inside";
-
-/// The metrics that a real program does not show.
-pub const HIDDEN_METRICS: [&Metric; 11] = [
-    table::RTT_ERROR,
-    table::PROBES_FAILED,
-    table::SUSPICIONS,
-    table::REFUTATIONS,
-    table::LATE_VERDICTS,
-    table::GOSSIP_RATE,
-    table::RAFT_RATE,
-    table::RPC_RATE,
-    table::WAN_RATE,
-    table::BUSIEST_SERVER,
-    table::SERVER_PEAK,
-];
 
 /// How one real run went, apart from what the scenario measures.
 #[derive(Clone, Debug, Serialize)]

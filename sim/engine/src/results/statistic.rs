@@ -60,11 +60,47 @@ impl Quantiles {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Sample {
     Is(f64),
+    /// The length of an outage that had not ended when the run did.
+    AtLeast(f64),
     /// It never happened, and counts as the worst.
     Never,
     /// The figure does not apply, as a time to merge without a split.
     Absent,
 }
+
+impl Sample {
+    pub const fn value(self) -> Option<f64> {
+        if let Self::Is(value) | Self::AtLeast(value) = self { Some(value) } else { None }
+    }
+
+    /// Turns a value into a lower bound if `condition` holds.
+    #[must_use]
+    pub fn unended_if(self, condition: bool) -> Self {
+        self.value().filter(|_| condition).map_or(self, Self::AtLeast)
+    }
+
+    /// The worst of several: "never", else an outage without an end, else the largest value, or the smallest if more is better.
+    pub fn worst(all: &mut dyn Iterator<Item = Self>, is_more_better: bool) -> Self {
+        let rank = |it: Self| match it {
+            Self::Absent => (0, 0.0),
+            Self::Is(value) => (1, if is_more_better { -value } else { value }),
+            Self::AtLeast(value) => (2, value),
+            Self::Never => (3, 0.0),
+        };
+        all.fold(Self::Absent, |worst, it| if rank(it) > rank(worst) { it } else { worst })
+    }
+}
+
+macro_rules! sample_from {
+    ($($number:ty: $convert:expr),*) => {$(
+        impl From<$number> for Sample {
+            fn from(number: $number) -> Self {
+                Self::Is($convert(number))
+            }
+        }
+    )*};
+}
+sample_from!(f64: f64::from, u64: |it| it as f64, usize: uwasa_sim_base::count);
 
 impl From<Option<f64>> for Sample {
     fn from(value: Option<f64>) -> Self {
@@ -89,8 +125,7 @@ impl Statistic {
         let (mut ranked, mut absent) = (Vec::new(), 0);
         for sample in samples {
             match sample {
-                Sample::Is(value) => ranked.push(Some(value)),
-                Sample::Never => ranked.push(None),
+                Sample::Is(_) | Sample::AtLeast(_) | Sample::Never => ranked.push(sample.value()),
                 Sample::Absent => absent += 1,
             }
         }

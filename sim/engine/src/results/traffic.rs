@@ -23,7 +23,7 @@ impl Traffic {
         Some(Self { by_protocol: [0; 3], wan: None, servers: vec![Vec::new(); servers] })
     }
 
-    pub(crate) fn add(&mut self, now: Nanos, Sent { host, protocol, bytes }: Sent) {
+    pub(crate) fn add(&mut self, now: Nanos, Sent { host, protocol, bytes, .. }: Sent) {
         self.by_protocol[protocol as usize] += bytes as u64;
         if let Some(series) = self.servers.get_mut(host as usize)
             && let Ok(second) = usize::try_from(now / SECOND)
@@ -81,7 +81,7 @@ impl Traffic {
 /// Whether an expectation bounds what a server sends in one second.
 pub fn is_bounded(pool: &Scenario) -> bool {
     pool.servers().is_some_and(|it| !it.traffic_bounds.is_empty())
-        || pool.expects.iter().filter_map(|it| it.figure()).any(|it| it.name == SERVER_PEAK.key)
+        || pool.expects.iter().filter_map(|it| it.figure()).any(|it| it.name.metric == SERVER_PEAK)
 }
 
 fn add_at(series: &mut Vec<u64>, second: usize, bytes: u64) {

@@ -6,7 +6,7 @@ use std::fmt;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use super::Options;
-use crate::check::oracle::{NodeSet, Oracle};
+use crate::check::oracle::{NodeSet, Oracle, Scalars};
 use crate::check::{Finding, Invariant, Invariants, RareStates, modelled_hosts};
 use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
 use crate::observer::{Io, Monitor, Observer, Observers, Sent};
@@ -31,6 +31,9 @@ pub struct PoolMonitor {
     history: Option<History>,
     rare: Option<RareStates>,
     mass_failures: MassFailures,
+    /// The region of each host; empty if there is only one.
+    zones: Vec<u16>,
+    cross_zone_bytes: u64,
 }
 
 /// Derived, it would compile `Debug` for all that measures and judges.
@@ -115,6 +118,8 @@ pub(super) fn conclude(
         invariants,
         mut history,
         mass_failures,
+        zones: _,
+        cross_zone_bytes,
     } = *(monitor as Box<dyn Any>).downcast().expect("`start` has built the world");
     let world = WorldView { scenario: &scenario, nodes: &nodes, pool: &pool, fabric: &fabric };
     let now = fabric.now;
@@ -133,7 +138,8 @@ pub(super) fn conclude(
         writes
     });
     let name_of = |node: NodeIndex| datacenter.node_name(node).to_owned();
-    let (scalars, recovery) = (oracle.scalars(), oracle.aftermath());
+    let (scalars, recovery) =
+        (Scalars { cross_zone_bytes, ..oracle.scalars(&nodes) }, oracle.aftermath());
     let membership = oracle.membership(member_events);
     let (invariants, excuses) = invariants.map(|mut it| it.account(now, world)).unwrap_or_default();
     let mut run = SeedResult {
@@ -164,7 +170,7 @@ pub(super) fn conclude(
     // A large world and its document need not fit into memory together.
     drop((nodes, pool));
     run.history = history.map(|it| it.to_document(datacenter, seed, trace_hash));
-    figure_bounds::judge(datacenter, &mut run);
+    figure_bounds::judge(&mut [(datacenter, &mut run)]);
     run
 }
 
@@ -196,11 +202,14 @@ impl PoolMonitor {
     /// One that only measures, and judges the expectations.
     fn plain(setup: &Setup<'_>) -> Self {
         let datacenter = setup.scenario;
+        let has_zones = datacenter.network.regions.len() > 1;
         Self {
             oracle: Oracle::of(datacenter, &mut setup.sample_rng()),
             expectations: Checks::new(datacenter),
             availability: datacenter.servers().map(|plan| Availability::new(datacenter, plan)),
             mass_failures: MassFailures::default(),
+            zones: datacenter.nodes.iter().map(|it| it.region).filter(|_| has_zones).collect(),
+            cross_zone_bytes: 0,
             traffic: None,
             invariants: None,
             history: None,
@@ -346,6 +355,10 @@ impl Monitor for PoolMonitor {
 
     fn count_bytes(&mut self, now: Nanos, sent: Sent) {
         self.oracle.bytes.add(now, sent.bytes);
+        let zone = |host: NodeIndex| self.zones.get(host as usize);
+        if sent.to.is_some_and(|to| zone(to) != zone(sent.host)) {
+            self.cross_zone_bytes += sent.bytes as u64;
+        }
         if let Some(traffic) = &mut self.traffic {
             traffic.add(now, sent);
         }

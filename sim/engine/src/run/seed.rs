@@ -184,7 +184,7 @@ impl<'a> Simulation<'a> {
         let mut run = match self.worlds {
             Worlds::Single(world) => {
                 let only = monitor::finish(*world, spec.root(), seed);
-                Run { datacenters: vec![only], wan: None, routes: Vec::new() }
+                Run { datacenters: vec![only], wan: None }
             }
             Worlds::Federated(wan) => wan.finish(seed),
         };

@@ -257,8 +257,8 @@ impl World<'_> {
             Held::Datagram { to, bytes } => {
                 let parts = (&mut self.fabric, &*self.scenario.config, &self.pool);
                 let bytes = &*for_link(&mut self.sampling, parts, (node, *to), bytes);
-                self.observers.monitor.count_bytes(now, Sent::gossip(node, wire_len(bytes)));
                 let Sending { to, fate, damage } = self.fabric.send_datagram(node, *to, bytes);
+                self.observers.monitor.count_bytes(now, Sent::gossip(node, to, wire_len(bytes)));
                 let serial = self.fabric.totals.datagrams_sent;
                 self.emit(node, &Fact::Sent { serial, to, bytes, fate, damage });
                 return;
@@ -266,7 +266,8 @@ impl World<'_> {
             Held::Dial { id, to } => (*id, StreamAction::Dial { to: *to }),
             Held::Send { id, bytes } => {
                 let len = abridged_len(bytes).unwrap_or(bytes.len());
-                self.observers.monitor.count_bytes(now, Sent::gossip(node, len));
+                let sent = Sent::gossip(node, self.streams.peer(node, *id), len);
+                self.observers.monitor.count_bytes(now, sent);
                 (*id, StreamAction::Send(bytes))
             }
             Held::Finish(id) => (*id, StreamAction::Finish),

@@ -89,9 +89,11 @@ impl World<'_> {
                 Output::Datagram { to, bytes } => {
                     let parts = (&mut self.fabric, &*self.scenario.config, &self.pool);
                     let bytes = &*for_link(&mut self.sampling, parts, (node, to), bytes);
-                    self.observers.monitor.count_bytes(now, Sent::gossip(node, wire_len(bytes)));
                     let sending = self.fabric.send_datagram(node, to, bytes);
                     let Sending { to, fate, damage } = sending;
+                    self.observers
+                        .monitor
+                        .count_bytes(now, Sent::gossip(node, to, wire_len(bytes)));
                     let serial = self.fabric.totals.datagrams_sent;
                     let fact = Fact::Sent { serial, to, bytes, fate, damage };
                     self.observers.emit(node, &fact, view!(self));
@@ -100,7 +102,8 @@ impl World<'_> {
                 Output::Stream { id, action } => {
                     if let uwasa_core::io::StreamAction::Send(bytes) = &action {
                         let len = abridged_len(bytes).unwrap_or(bytes.len());
-                        self.observers.monitor.count_bytes(now, Sent::gossip(node, len));
+                        let sent = Sent::gossip(node, self.streams.peer(node, id), len);
+                        self.observers.monitor.count_bytes(now, sent);
                     }
                     self.streams.act(node, id, &action, &mut self.fabric);
                 }

@@ -287,4 +287,5 @@ pub(crate) fn add_stats(totals: &mut Totals, node: &Node) {
     totals.member_reaps += stats.member_reaps;
     totals.flaps += stats.flaps;
     totals.conflict_votes += stats.conflict_votes;
+    totals.deepest_queue = totals.deepest_queue.max(node.deepest_queue());
 }

@@ -1,9 +1,10 @@
 //! Which lines of a snapshot the release that wrote a file did not have.
 
 use uwasa_sim_scenario::invariants::MODEL;
+use uwasa_sim_summary::outcome::NO_FALSE_FAILURES;
 
-/// The beginnings of the lines that 0.1.4, 0.1.5 and 0.1.6 have added.
-const ADDED: [&[&str]; 3] = [
+/// The beginnings of the lines that 0.1.4, 0.1.5, 0.1.6 and 0.3.0 have added.
+const ADDED: [&[&str]; 4] = [
     &[
         "flaps:",
         "member events per node:",
@@ -20,11 +21,20 @@ const ADDED: [&[&str]; 3] = [
         "split delivered:",
         "never happened, split delivered:",
     ],
+    &[
+        "ended:",
+        "wrong verdicts:",
+        "bytes between zones:",
+        "deepest queue:",
+        "failed members listed:",
+    ],
 ];
 /// 0.1.4 had this line only for some splits.
 const NEVER_DETECTED: &str = "split detected: never";
 /// The invariant that 0.1.4 has added.
 const ADDED_INVARIANT: &str = "isolation";
+/// Before 0.3.0, the words for `no_false_failures` did not say what it leaves out.
+const OLD_NO_FALSE_FAILURES: &str = "no live, reachable node is declared dead";
 const NOT_EXERCISED: &str = "invariants not exercised: ";
 
 /// How many entries of [`ADDED`] a file's release had.
@@ -47,9 +57,12 @@ impl Release {
         ADDED.iter().skip(self.0).copied().flatten().any(|it| line.starts_with(it))
     }
 
-    /// The line without the invariants that only one side may have. Before 0.3.0 every run had the model of gossip, and now only a
+    /// The line in the present words, and without the invariants that only one side may have. Before 0.3.0 every run had the model of gossip, and now only a
     /// run with `--model` has it.
     pub(super) fn adapt(self, line: String) -> Option<String> {
+        if let Some(start) = line.strip_suffix(OLD_NO_FALSE_FAILURES) {
+            return Some(format!("{start}{NO_FALSE_FAILURES}"));
+        }
         let Some(names) = line.strip_prefix(NOT_EXERCISED) else {
             return Some(line);
         };

@@ -1,10 +1,10 @@
 //! The split checks on the first screen of the page.
 
 use uwasa_sim_base::{counted, grouped};
+use uwasa_sim_scenario::figures::EVENTS_LOST;
 use uwasa_sim_summary::PoolSummary;
 
 use super::{Check, Checks, Reading, SideName};
-use crate::events::sendings;
 use crate::markup::{Page, escape};
 use crate::notice;
 use crate::wrong_verdicts::WrongVerdicts;
@@ -72,7 +72,7 @@ fn item(page: &mut Page, check: &Check, otherwise: Tag, no_case: &str, remark: O
 
 /// The checks above say only whether an event has reached its own side.
 fn lost_events(page: &mut Page, pool: &PoolSummary<'_>, alarm: &'static str) {
-    let lost = sendings(pool).iter().filter(|it| it.time(1_000).is_none()).count();
+    let lost = pool.total(EVENTS_LOST);
     if lost > 0 {
         open(page, (alarm, "some"));
         let lost = counted(lost, "event");

@@ -1,6 +1,7 @@
 //! What the clients of servers experienced, for the terminal.
 
 use uwasa_sim_base::thousands;
+use uwasa_sim_scenario::figures::{FAILOVER, LEADERS, UNANSWERED, WRITES};
 use uwasa_sim_scenario::{Measure, Scale};
 use uwasa_sim_summary::PoolSummary;
 use uwasa_sim_summary::outcome::{LONGEST, RequestFigures, ZoneFigures, host_in_zone};
@@ -134,16 +135,18 @@ fn requests(kinds: &[RequestFigures], seeds: usize) -> Vec<Row> {
 /// Figures of the cluster as a whole.
 pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<Row> {
     let Some(writes) = &pool.writes else { return Vec::new() };
-    let (again, over) = (&writes.writes_again_s, median(pool));
+    let [again, acknowledged, unanswered, led] =
+        &[FAILOVER, WRITES, UNANSWERED, LEADERS].map(|it| pool.quantiles(it).unwrap_or_default());
+    let over = median(pool);
     let what = "from the loss of the leader to the next write of any client";
     let failover = match again.seeds {
-        0 if writes.writes_acknowledged.max == Some(0.0) => "no writes".to_owned(),
+        0 if acknowledged.max == Some(0.0) => "no writes".to_owned(),
         0 => "no leader was lost".to_owned(),
         1 => format!("{} {what}", times(again)),
         losses => format!("{} {what} ({losses} losses)", times(again)),
     };
-    let counts = [&writes.writes_acknowledged, &writes.requests_unanswered, &writes.leaders];
-    let [acked, failed, terms] = counts.map(|it| thousands(it.median.unwrap_or_default(), 0));
+    let [acked, failed, terms] =
+        [acknowledged, unanswered, led].map(|it| thousands(it.median.unwrap_or_default(), 0));
     let written =
         format!("{acked} acknowledged; {failed} reads and writes failed or timed out{over}");
     let leaders = format!("{terms} term{} had a leader{over}", if terms == "1" { "" } else { "s" });
@@ -153,10 +156,7 @@ pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<Row> {
         writes.zones.iter().any(|it| it.median_and_worst(Measure::WritesUnavailable).is_some());
     vec![
         Row::new(is_news, labelled("leader failover", failover)),
-        Row::new(
-            has_writers && writes.writes_acknowledged.min == Some(0.0),
-            labelled("writes", written),
-        ),
-        Row::new(writes.leaders.min == Some(0.0), labelled("leaders", leaders)),
+        Row::new(has_writers && acknowledged.min == Some(0.0), labelled("writes", written)),
+        Row::new(led.min == Some(0.0), labelled("leaders", leaders)),
     ]
 }

@@ -3,16 +3,16 @@
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{counted, grouped, reached, seconds};
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, FLAPS, LAST_FAULT, LATE_VERDICTS, Metric, OWN_SIDE, QUERY_ACKS, QUERY_RESPONSES,
-    RECOVERY, SPLIT_DELIVERED, SPLIT_NOTICED, UNDETECTED, UNMERGED, is_repaired, walk,
+    BYTE_RATE, EVENT_T50, EVENT_T95, EVENT_T99, EVENT_T100, FIRST_SUSPICION, FLAPS, KNOWN_FIRST,
+    KNOWN_T50, KNOWN_T100, Kind, LAST_FAULT, LATE_VERDICTS, Metric, OWN_SIDE, QUERY_ACKS,
+    QUERY_RESPONSES, RECOVERY, RTT_ERROR, RTT_ERROR_P95, SPLIT_DELIVERED, SPLIT_NOTICED, Subject,
+    UNDETECTED, UNMERGED, is_repaired, walk,
 };
 use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_engine::results::statistic::Quantiles;
-use uwasa_sim_engine::results::statistic::{Sample, Statistic};
 use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_scenario::ExpectKind;
-use uwasa_sim_summary::PoolSummary;
-use uwasa_sim_summary::outcome::{CoordinateFigures, DepartureFigures, EventFigures};
+use uwasa_sim_summary::{Occurrence, PoolSummary};
 
 use super::{ROWS_SHOWN, Row, labelled, splits};
 use crate::wrong_verdicts::WrongVerdicts;
@@ -34,16 +34,17 @@ fn expects(pool: &PoolSummary<'_>, is_wanted: &dyn Fn(&ExpectKind) -> bool) -> b
 pub(super) fn of_pool(pool: &PoolSummary<'_>) -> Vec<Row> {
     let (outcome, over, is_topic) = (&pool.outcome, median(pool), is_about_gossip(pool));
     let mut rows = Vec::from_iter(splits::rows(pool).into_iter().map(|it| it.main_if(is_topic)));
-    for it in outcome.events.iter().take(ROWS_SHOWN) {
+    let [events, departures] = [Kind::Event, Kind::Departure].map(|it| pool.occurrences(it));
+    for it in events.iter().take(ROWS_SHOWN) {
         rows.push(Row::detail(event(it) + over));
         rows.extend(coverage(pool, it.index).map(|text| Row::detail(labelled("", text + over))));
     }
-    rows.extend(outcome.departures.iter().take(ROWS_SHOWN).map(|it| departure_row(it, pool)));
-    let more = outcome.events.len().saturating_sub(ROWS_SHOWN)
-        + outcome.departures.len().saturating_sub(ROWS_SHOWN);
+    rows.extend(departures.iter().take(ROWS_SHOWN).map(|it| departure_row(it, pool)));
+    let more =
+        events.len().saturating_sub(ROWS_SHOWN) + departures.len().saturating_sub(ROWS_SHOWN);
     let text = format!("and {more} more events, crashes and leaves in the report");
     rows.extend((more > 0).then(|| Row::detail(labelled("", text))));
-    rows.extend(all_departures(pool).into_iter().map(|it| it.main_if(is_topic)));
+    rows.extend(all_departures(pool, &departures).into_iter().map(|it| it.main_if(is_topic)));
     rows.extend(event_names(pool));
     rows.extend(query_rows(pool));
     rows.extend(notice::in_words(pool).map(|it| {
@@ -55,7 +56,7 @@ pub(super) fn of_pool(pool: &PoolSummary<'_>) -> Vec<Row> {
     rows.extend(recovery(pool).map(|it| Row::new(is_topic && !stays_split, it)));
     rows.extend(pool.members_seen().map(|words| Row::detail(labelled("members seen", words))));
     let has_bound = expects(pool, &|it| matches!(it, ExpectKind::Coordinates { .. }));
-    rows.extend(outcome.coordinates.as_ref().map(|it| Row::new(has_bound, coordinates(it))));
+    rows.extend(coordinates(pool).map(|it| Row::new(has_bound, it)));
     let found =
         pool.false_positives().map(|(count, details)| format!("{} {details}", grouped(count)));
     rows.push(wrong_verdicts(pool, is_topic));
@@ -100,8 +101,12 @@ fn event_names(pool: &PoolSummary<'_>) -> Vec<Row> {
         );
         let piped = labelled(&format!("every {}", it.name), it.in_words());
         let shown = labelled(&format!("event {}", it.name), it.in_brief());
-        Row::new(it.lost() > 0 || index < NAMES_MAIN && (!is_expected || it.is_coalesced()), piped)
-            .on_screen(shown)
+        Row::new(
+            it.lost() + it.travelling > 0
+                || index < NAMES_MAIN && (!is_expected || it.is_coalesced()),
+            piped,
+        )
+        .on_screen(shown)
     };
     let more = (!rest.is_empty()).then(|| Row::new(lost > 0, labelled("", more)));
     shown.iter().enumerate().map(of_name).chain(more).collect()
@@ -119,36 +124,29 @@ fn query_rows(pool: &PoolSummary<'_>) -> Vec<Row> {
 }
 
 /// A fault that names a role, or draws its victim, hits another host in each seed. A terminal says in how many.
-fn departure_row(it: &DepartureFigures, pool: &PoolSummary<'_>) -> Row {
+fn departure_row(it: &Occurrence<'_>, pool: &PoolSummary<'_>) -> Row {
     let (text, seeds) = (departure(it, pool), pool.results.len());
     let row = Row::detail(text.clone() + median(pool));
-    if it.t100.seeds == seeds {
+    if it.seeds.len() == seeds {
         return row;
     }
     row.on_screen(format!(
         "{text} (median of the {} of {seeds} seeds in which it was this host)",
-        it.t100.seeds
+        it.seeds.len()
     ))
 }
 
 /// A leave is announced and a crash must be detected, so each kind has its own row. A pipe gets them only if the lines of the
 /// single departures leave something out.
-fn all_departures(pool: &PoolSummary<'_>) -> Vec<Row> {
-    let (all, each) =
-        (|| pool.results.iter().flat_map(|it| &it.departures), &pool.outcome.departures);
-    let is_incomplete = each.len() > ROWS_SHOWN || each.iter().any(|it| it.t100.never > 0);
-    let mut kinds = vec![("crash", "all crashes"), ("leave", "all leaves")];
-    kinds.retain(|(kind, _)| all().any(|it| it.kind == *kind));
-    let of_kind = |(kind, label): &(&str, &str)| {
-        let times = Statistic::of(&mut all().filter(|it| it.kind == *kind).map(|it| {
-            match it.observers {
-                // No node listed it any more.
-                0 => Sample::Is(0.0),
-                observers => reached(&it.delays, observers, 1_000).map(seconds).into(),
-            }
-        }));
+fn all_departures(pool: &PoolSummary<'_>, each: &[Occurrence<'_>]) -> Vec<Row> {
+    let is_incomplete =
+        each.len() > ROWS_SHOWN || each.iter().any(|it| it.over(KNOWN_T100).never > 0);
+    let mut kinds = vec![(Subject::Crash, "all crashes"), (Subject::Leave, "all leaves")];
+    kinds.retain(|(subject, _)| each.iter().any(|it| it.kind == subject.words().0));
+    let of_kind = |(subject, label): &(Subject, &str)| {
+        let (times, kind) = (pool.over_all(subject, KNOWN_T100), subject.words().0);
         let text = format!("until all knew: {}{}", times.range(2, " s"), times.lacks("cases"));
-        let hosts = Vec::from_iter(each.iter().filter(|it| it.kind == *kind).map(|it| &it.node));
+        let hosts = Vec::from_iter(each.iter().filter(|it| it.kind == kind).map(|it| it.name));
         let is_expected = hosts.iter().all(|host| {
             expects(pool, &|it| matches!(it, ExpectKind::Detected { node, .. } if pool.scenario.node_name(*node) == *host))
         });
@@ -180,7 +178,7 @@ fn late_verdicts(pool: &PoolSummary<'_>) -> Option<String> {
 
 /// The median of a metric, with its unit and `words`. A terminal also gets the range.
 fn metric_row(pool: &PoolSummary<'_>, metric: &Metric, label: &str, words: &str) -> Option<Row> {
-    let (all, unit) = (metric.over(&pool.values), metric.unit);
+    let (all, unit) = (pool.over(metric), metric.unit);
     let it = Some(all.quantiles()).filter(|it| it.seeds > 0)?;
     let [least, most] = [it.min, it.max].map(|it| crate::tables::figure(it, unit.decimals(), ""));
     let line = |remark: &str| {
@@ -195,11 +193,10 @@ fn metric_row(pool: &PoolSummary<'_>, metric: &Metric, label: &str, words: &str)
 }
 
 fn other_metrics(pool: &PoolSummary<'_>) -> Vec<Row> {
-    let is_among = |metric: &Metric, all: &[&Metric]| all.iter().any(|it| it.key == metric.key);
     // Other rows say the same as these.
     let hidden = [UNDETECTED, UNMERGED, SPLIT_NOTICED, OWN_SIDE, SPLIT_DELIVERED, LATE_VERDICTS];
     // A host flaps without a wrong verdict if others could not talk to it, as with a wrong key or address.
-    let has_flaps = pool.values.iter().any(|it| it.count(FLAPS) > 0)
+    let has_flaps = pool.total(FLAPS) > 0
         && WrongVerdicts::of(pool).count == 0
         && is_about_gossip(pool)
         && crate::split_checks::splits(pool).is_empty();
@@ -207,10 +204,10 @@ fn other_metrics(pool: &PoolSummary<'_>) -> Vec<Row> {
         // The column of labels is narrow.
         let (label, rest) =
             it.label.strip_suffix(" per node").map_or((it.label, ""), |it| (it, " per node"));
-        let row = metric_row(pool, it, label, rest)?.main_if(has_flaps && it.key == FLAPS.key);
-        Some(if is_among(it, &[QUERY_ACKS, QUERY_RESPONSES]) { row.pipe_only() } else { row })
+        let row = metric_row(pool, it, label, rest)?.main_if(has_flaps && it == FLAPS);
+        Some(if [QUERY_ACKS, QUERY_RESPONSES].contains(&it) { row.pipe_only() } else { row })
     };
-    walk(&[]).into_iter().filter(|it| !is_among(it, &hidden)).filter_map(of_metric).collect()
+    walk(&[]).into_iter().filter(|it| !hidden.contains(it)).filter_map(of_metric).collect()
 }
 
 /// The remark after a figure over several seeds.
@@ -244,13 +241,12 @@ fn recovery(pool: &PoolSummary<'_>) -> Option<String> {
     Some(labelled("converged", text))
 }
 
-fn event(EventFigures { name, t50, t95, t99, t100, coalesced, .. }: &EventFigures) -> String {
-    let [t50, t95, t99, t100] = [t50, t95, t99, t100].map(|it| figure(it.median, 3, " s"));
-    let until = if *coalesced { " until handlers ran" } else { "" };
-    labelled(
-        &format!("event {name}"),
-        format!("t50 {t50}, t95 {t95}, t99 {t99}, t100 {t100}{until}"),
-    )
+fn event(it: &Occurrence<'_>) -> String {
+    let time =
+        |metric: &Metric| format!("{} {}", metric.key, figure(it.over(metric).median, 3, " s"));
+    let times = [EVENT_T50, EVENT_T95, EVENT_T99, EVENT_T100].map(time).join(", ");
+    let until = if it.is_coalesced() { " until handlers ran" } else { "" };
+    labelled(&format!("event {}", it.name), times + until)
 }
 
 /// How many of the live and of the reachable nodes an event came to, unless it came to all and all were reachable.
@@ -276,19 +272,24 @@ fn coverage(pool: &PoolSummary<'_>, index: usize) -> Option<String> {
     (reachable < live || delays.len() < live as usize).then_some(text)
 }
 
-fn departure(it: &DepartureFigures, pool: &PoolSummary<'_>) -> String {
-    let [suspected, first, half, all] = [&it.first_suspicion, &it.first, &it.t50, &it.t100]
-        .map(|it| it.median.map_or_else(|| "never".into(), |time| format!("after {time:.2} s")));
+fn departure(it: &Occurrence<'_>, pool: &PoolSummary<'_>) -> String {
+    let [suspected, first, half, all] =
+        [FIRST_SUSPICION, KNOWN_FIRST, KNOWN_T50, KNOWN_T100].map(|metric| {
+            it.over(metric)
+                .median
+                .map_or_else(|| "never".into(), |time| format!("after {time:.2} s"))
+        });
     let mut text = format!("first detected {first}, by half {half}, by all {all}");
     // Real programs do not report their suspicions.
     if it.kind == "crash" && pool.real.is_none() {
         text = format!("first suspected {suspected}, {text}");
     }
-    labelled(&format!("{} {}", it.kind, it.node), text)
+    labelled(&format!("{} {}", it.kind, it.name), text)
 }
 
-fn coordinates(CoordinateFigures { error_p50, error_p95, .. }: &CoordinateFigures) -> String {
-    let [p50, p95] = [error_p50, error_p95].map(|it| figure(it.scaled(100.0).median, 1, " %"));
-    let errors = format!("{p50} (median pair), {p95} (95th percentile)");
-    labelled("coordinates", format!("RTT estimation error in the last sample: {errors}"))
+fn coordinates(pool: &PoolSummary<'_>) -> Option<String> {
+    let [p50, p95] =
+        [RTT_ERROR, RTT_ERROR_P95].map(|it| Some(figure(pool.quantiles(it)?.median, 1, " %")));
+    let errors = format!("{} (median pair), {} (95th percentile)", p50?, p95?);
+    Some(labelled("coordinates", format!("RTT estimation error in the last sample: {errors}")))
 }

@@ -1,10 +1,16 @@
 //! The last line of `sim run`.
 
 use uwasa_sim_base::counted;
+use uwasa_sim_scenario::figures::{EVENTS_HELD_BACK, EVENTS_LOST, EVENTS_TRAVELLING, Metric};
 use uwasa_sim_summary::Summary;
 
 use super::{Text, Tone};
-use crate::events::sendings;
+
+const UNDELIVERED: [(&Metric, &str); 3] = [
+    (EVENTS_LOST, "lost"),
+    (EVENTS_HELD_BACK, "held back by a cut"),
+    (EVENTS_TRAVELLING, "still travelling"),
+];
 
 /// Of all scenarios of a command.
 #[derive(Default)]
@@ -14,8 +20,9 @@ pub struct Verdict {
     invariants_held: usize,
     violated: usize,
     undecided: usize,
-    lost_events: usize,
-    held_back: usize,
+    /// One count for each of [`UNDELIVERED`].
+    undelivered: [usize; 3],
+    has_outage: bool,
     /// Real agents that have exited by themselves.
     exits: usize,
     /// Why the real runs of a scenario have no verdict.
@@ -32,11 +39,11 @@ impl Verdict {
         for pool in &summary.datacenters {
             self.expectations += pool.outcome.expects.len();
             self.missed += pool.outcome.expects.iter().filter(|it| !it.met).count();
-            for it in sendings(pool) {
-                self.lost_events += usize::from(it.time(1_000).is_none());
-                self.held_back += usize::from(it.is_held_back);
+            for (sum, (metric, _)) in self.undelivered.iter_mut().zip(UNDELIVERED) {
+                *sum += pool.total(metric);
             }
         }
+        self.has_outage |= summary.ending().outage > 0;
         let root = summary.root();
         self.violated += root.outcome.invariants.iter().filter(|it| it.fail > 0).count();
         self.invariants_held +=
@@ -70,13 +77,10 @@ impl Verdict {
             },
         ];
         parts.extend((self.undecided > 0).then(|| format!("{} undecided", self.undecided)));
-        parts.extend(
-            (self.lost_events > 0).then(|| format!("{} lost", counted(self.lost_events, "event"))),
-        );
-        parts.extend(
-            (self.held_back > 0)
-                .then(|| format!("{} held back by a cut", counted(self.held_back, "event"))),
-        );
+        parts.extend(self.has_outage.then(|| "an outage has not ended".into()));
+        for (count, (_, words)) in self.undelivered.into_iter().zip(UNDELIVERED) {
+            parts.extend((count > 0).then(|| format!("{} {words}", counted(count, "event"))));
+        }
         parts.extend((self.exits > 0).then(|| counted(self.exits, "unexpected exit")));
         parts.extend(snapshot_differs.then(|| "the snapshot differs".into()));
         let word = if has_failed { "FAIL" } else { "PASS" };

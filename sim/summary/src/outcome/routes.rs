@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use uwasa_sim_base::seconds;
-use uwasa_sim_engine::results::metrics::Route;
+use uwasa_sim_engine::results::metrics::{Route, SeedResult};
 use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_scenario::{Nanos, RemoteClients, Scenario, named};
@@ -40,41 +40,39 @@ impl RouteFigures {
         "answered after a heal",
     ];
 
-    /// All groups of all datacenters. `seeds` has the routes of each seed, by datacenter and group.
-    pub(crate) fn all(datacenters: &[Scenario], seeds: &[Vec<Vec<Route>>]) -> Vec<Self> {
+    /// The groups of one of the `datacenters`.
+    pub(crate) fn all(
+        datacenters: &[Scenario],
+        scenario: &Scenario,
+        seeds: &[SeedResult],
+    ) -> Vec<Self> {
         let mut all = Vec::new();
-        for (from, scenario) in datacenters.iter().enumerate() {
-            for (index, group) in scenario.servers().iter().flat_map(|it| &it.remote).enumerate() {
-                let routes = || seeds.iter().map(|seed| &seed[from][index]);
-                let over = |pick: fn(&Route) -> Option<Nanos>| {
-                    Quantiles::of(routes().filter_map(pick).map(|time| Some(seconds(time))))
-                };
-                all.push(Self {
-                    from: scenario.name.clone(),
-                    to: group.datacenters.iter().map(|to| datacenters[*to].name.clone()).collect(),
-                    request: request(group),
-                    requests: routes().map(|it| it.requests).sum(),
-                    failed: routes().map(|it| it.failed).sum(),
-                    slowest_answer_s: over(|it| it.slowest_answer),
-                    slowest_failure_s: over(|it| it.slowest_failure),
-                    outage_s: over(|it| (it.failed > 0).then_some(it.outage)),
-                    recovery_s: Quantiles::of(routes().filter_map(|it| {
-                        if it.never_recovered {
-                            Some(None)
-                        } else {
-                            it.recovery.map(|time| Some(seconds(time)))
-                        }
-                    })),
-                    unresolved: routes().filter(|it| it.is_unresolved).count(),
-                    periods: routes().map(|it| it.periods.clone()).collect(),
-                });
-            }
+        for (index, group) in scenario.servers().iter().flat_map(|it| &it.remote).enumerate() {
+            let routes = || seeds.iter().map(|seed| &seed.routes[index]);
+            let over = |pick: fn(&Route) -> Option<Nanos>| {
+                Quantiles::of(routes().filter_map(pick).map(|time| Some(seconds(time))))
+            };
+            all.push(Self {
+                from: scenario.name.clone(),
+                to: group.datacenters.iter().map(|to| datacenters[*to].name.clone()).collect(),
+                request: request(group),
+                requests: routes().map(|it| it.requests).sum(),
+                failed: routes().map(|it| it.failed).sum(),
+                slowest_answer_s: over(|it| it.slowest_answer),
+                slowest_failure_s: over(|it| it.slowest_failure),
+                outage_s: over(|it| (it.failed > 0).then_some(it.outage)),
+                recovery_s: Quantiles::of(routes().filter_map(|it| {
+                    if it.never_recovered {
+                        Some(None)
+                    } else {
+                        it.recovery.map(|time| Some(seconds(time)))
+                    }
+                })),
+                unresolved: routes().filter(|it| it.is_unresolved).count(),
+                periods: routes().map(|it| it.periods.clone()).collect(),
+            });
         }
         all
-    }
-
-    pub const fn verb(group: &RemoteClients) -> &'static str {
-        group.verb.label()
     }
 
     /// `dc1 → dc2: put "a"`.
@@ -102,7 +100,7 @@ impl RouteFigures {
 }
 
 fn request(group: &RemoteClients) -> String {
-    let verb = RouteFigures::verb(group);
+    let verb = group.verb.label();
     match &group.names[..] {
         [only] => format!("{verb} \"{}\"", named(only)),
         names => format!("{verb}, {} keys", names.len()),

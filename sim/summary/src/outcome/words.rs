@@ -9,6 +9,10 @@ use uwasa_sim_scenario::{Expect, ExpectKind, NodeIndex, Scenario};
 pub const WHOLE_AGAIN: &str = "Converged: every live member sees exactly the live members as alive, and none is declared failed later. The time counts from the \
     end of the last fault.";
 
+/// What `no_false_failures` demands. Wrong verdicts of the other two kinds do not miss it.
+pub const NO_FALSE_FAILURES: &str =
+    "no live, reachable node is declared dead, not counting pauses and late verdicts";
+
 /// Most nodes that are named one by one.
 const NAMES_SHOWN: usize = 3;
 
@@ -44,7 +48,7 @@ pub fn expectation_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
             state_word(Some(*state)),
             short_seconds(*within)
         ),
-        ExpectKind::NoFalseFailures => "no live, reachable node is declared dead".into(),
+        ExpectKind::NoFalseFailures => NO_FALSE_FAILURES.into(),
         ExpectKind::ConvergedBy { by } => {
             format!(
                 "at {} s every node sees exactly the live nodes as alive or suspect",

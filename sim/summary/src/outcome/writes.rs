@@ -14,15 +14,6 @@ use super::{ExpectOutcome, RequestFigures, ZoneFigures, tally, times, times_in_w
 /// The metrics of servers and their clients, over seeds.
 #[derive(Clone, PartialEq, Debug, Serialize)]
 pub struct WriteFigures {
-    /// How long after the loss of a leader a write of any client was acknowledged again, in seconds over all losses of all seeds: `seeds`
-    /// counts them, and `never` those after which none was.
-    pub writes_again_s: Quantiles,
-    /// Writes that were acknowledged, over seeds.
-    pub writes_acknowledged: Quantiles,
-    /// Terms that had a leader, over seeds.
-    pub leaders: Quantiles,
-    /// Requests without an answer in time, over seeds.
-    pub requests_unanswered: Quantiles,
     /// What the clients in each zone experienced.
     pub zones: Vec<ZoneFigures>,
     /// Each kind of request, over all zones and seeds together.
@@ -37,18 +28,7 @@ impl WriteFigures {
     #[must_use]
     pub fn of(seeds: Vec<Writes>) -> Option<Self> {
         seeds.first()?;
-        let over =
-            |pick: fn(&Writes) -> u64| Quantiles::of(seeds.iter().map(|it| Some(pick(it) as f64)));
-        let again = seeds.iter().flat_map(|seed| &seed.again);
-        Some(Self {
-            writes_again_s: Quantiles::of(again.map(|time| time.map(seconds))),
-            writes_acknowledged: over(|seed| seed.acknowledged),
-            leaders: over(|seed| seed.leaders),
-            requests_unanswered: over(|seed| seed.unanswered),
-            zones: ZoneFigures::all(&seeds),
-            requests: RequestFigures::all(&seeds),
-            seeds,
-        })
+        Some(Self { zones: ZoneFigures::all(&seeds), requests: RequestFigures::all(&seeds), seeds })
     }
 
     /// The position of the seed that was worst for clients: by overlaps and lost locks, then by the sum of the times of all zones.

@@ -94,7 +94,7 @@ fn all_figures(Comparison { metrics, names, .. }: &Comparison) -> Vec<String> {
         let (a, b) = (&metric.a, &metric.b);
         lines.push(line(&metric.name, [a.median, b.median], decimals, &metric.words));
         // For recovery, the tail matters as much as the median.
-        if name.key == RECOVERY.key {
+        if name.metric == RECOVERY {
             lines.push(line("", [a.p99, b.p99], decimals, "99th percentile"));
             lines.push(line("", [a.max, b.max], decimals, "worst seed"));
         }

@@ -60,6 +60,7 @@ fn points(sweep: &Overview, width: usize) -> Vec<Text> {
         let cell = |(column, (cell, width)): (usize, (&String, &usize))| {
             let tone = match column {
                 _ if number == 0 => Tone::Faint,
+                _ if column == result && cell.starts_with("PASS,") => Tone::Warning,
                 _ if column == result => Tone::of_verdict(cell == "PASS"),
                 _ => Tone::Plain,
             };
@@ -80,10 +81,10 @@ fn points(sweep: &Overview, width: usize) -> Vec<Text> {
     let mut legend =
         Vec::from_iter((columns > goals.len()).then_some("Named figures are medians."));
     for (word, meaning) in [
-        ("DOWN", "DOWN: some kind of request was never answered."),
+        ("DOWN", "DOWN: some kind of request was never answered, or an outage has not ended."),
         ("FAIL", "FAIL: an invariant is violated."),
     ] {
-        legend.extend(table.iter().any(|row| row[result] == word).then_some(meaning));
+        legend.extend(table.iter().any(|row| row[result].starts_with(word)).then_some(meaning));
     }
     lines.extend(
         (!legend.is_empty()).then(|| Text::toned(Tone::Faint, format!("  {}", legend.join(" ")))),

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use uwasa_sim_base::shell_word;
-use uwasa_sim_report::terminal::{Row, Text, Tone};
+use uwasa_sim_report::terminal::{Row, Text, Tone, outage};
 use uwasa_sim_scenario::Command;
 
 use super::super::findings;
@@ -38,6 +38,7 @@ fn answer(tuning: &Tuning<'_>, verbose: bool) -> Vec<Row> {
     rows.extend(
         tuning.remarks.iter().map(|it| Row::main(Text::toned(Tone::Faint, format!("  {it}")))),
     );
+    rows.extend(outage(tuning.ending()));
     rows.push(Row::blank());
     if tuning.standing() == Standing::Missed {
         rows.extend(
@@ -52,6 +53,7 @@ fn answer(tuning: &Tuning<'_>, verbose: bool) -> Vec<Row> {
     } else {
         rows.extend(passing(tuning, verbose));
     }
+    rows.push(Row::main(format!("  The cluster ended {}.", tuning.ending().in_words())));
     rows.push(Row::blank());
     rows.extend(price(tuning));
     rows.push(Row::blank());

@@ -26,7 +26,7 @@ pub(crate) fn page(compared: &Compared, rerun: &Rerun) -> Result<String, ReportE
     let of_figure = |name: &Name| {
         let [a, b] = series.each_ref().map(|all| all.iter().find(|it| it.name == *name));
         let sets = [(LETTERS[0], &a?.samples[..]), (LETTERS[1], &b?.samples[..])];
-        Some(Chart::over_seeds(&name.title(), a?.unit, None, &sets))
+        Some(Chart::over_seeds(&name.title(), name.metric.unit, None, &sets))
     };
     let charts = compared.largest(true).into_iter().filter_map(|it| of_figure(&it));
     section(&mut page, "Figures that differ most", &Vec::from_iter(charts))?;

@@ -15,7 +15,7 @@ const DIFFERING_MAX: usize = 4;
 pub(crate) struct Side {
     /// Its file and its changes.
     pub(crate) name: String,
-    pub(super) goals: Goals,
+    pub(crate) goals: Goals,
     /// The figures of each run.
     runs: Vec<Vec<Series>>,
 }
@@ -26,8 +26,10 @@ impl Side {
     }
 
     pub(crate) fn add(&mut self, row: &RunRow) {
-        self.goals.add(row);
-        self.runs.push(Collector::paired(row));
+        let (samples, mut all) = (row.samples(), Collector::default());
+        self.goals.add(row, &samples);
+        all.add_run(&samples);
+        self.runs.push(all.series);
     }
 
     /// One sample of each figure for each seed, as the comparison pairs them.
@@ -65,7 +67,9 @@ impl Compared {
         let mut findings = verdicts.findings(&place, &|at| LETTERS[at].into());
         let both_expect = self.sides.iter().all(|it| it.goals.expectations().next().is_some());
         if both_expect && self.expectations().iter().flatten().any(Option::is_none) {
-            findings[0].text += " Their expectations differ, and each side is judged by its own.";
+            let is_down = self.sides.iter().any(|it| it.goals.1.outage > 0);
+            findings[usize::from(is_down)].text +=
+                " Their expectations differ, and each side is judged by its own.";
         }
         findings
     }

@@ -30,27 +30,11 @@ pub(super) struct Measured {
 /// The values that an expectation admits.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Limits {
-    #[serde(with = "StoredUnit")]
     pub(crate) unit: Unit,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) at_least: Option<f64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) at_most: Option<f64>,
-}
-
-/// The names of the units in stored rows.
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "Unit", rename_all = "snake_case")]
-enum StoredUnit {
-    Count,
-    Mean,
-    Percent,
-    Seconds,
-    Duration,
-    Latency,
-    Share,
-    PerSecond,
-    BytesPerSecond,
 }
 
 impl Expectation {

@@ -1,159 +1,65 @@
-//! The figures of a set of runs for people: their names and amounts, and which of them differ most between sets.
+//! Which figures differ most between sets of runs.
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::count;
-use uwasa_sim_engine::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILED, FALSE_FAILURES, RECOVERY, Unit,
-};
-use uwasa_sim_engine::results::statistic::Quantiles;
-use uwasa_sim_report::expectations::brief;
-use uwasa_sim_scenario::{Measure, NO_REGION, Scale, in_zone};
+use uwasa_sim_scenario::Measure;
+use uwasa_sim_scenario::figures::{self as table, Kind, Name, Unit};
+use uwasa_sim_summary::figures::Figure;
 
 use super::goals::Goals;
-use super::series::{
-    BROKEN, DATAGRAM_RATE, FAILOVER, HELD, MEMBERS_SEEN, Name, Scope, Series, Subject, UNRESOLVED,
-    is_more_better, pool_metrics,
-};
 
 /// A figure whose medians differ by less than this share does not count as varying.
 const SPREAD_MIN: f64 = 0.1;
 
-/// One figure over a set of runs.
-#[derive(Clone)]
-pub(crate) struct Figure {
-    pub(crate) name: Name,
-    pub(crate) unit: Unit,
-    pub(crate) quantiles: Quantiles,
-    /// Whether an outage had not ended when some run did.
-    pub(crate) is_lower_bound: bool,
-}
+/// The figures of each family tell the same story, so one of them is enough.
+const FAMILIES: [&[&table::Metric]; 4] = [
+    &[table::BYTE_RATE, table::DATAGRAM_RATE, table::EVENT_PACKETS, table::CROSS_ZONE_RATE],
+    &[
+        table::WRONG_VERDICTS,
+        table::FALSE_FAILURES,
+        table::FALSE_FAILED,
+        table::BY_HEALTHY,
+        table::BY_DEGRADED,
+        table::PAUSED_VERDICTS,
+    ],
+    &[table::CONVERGED_AT, table::FORMED_AT],
+    &[table::FAILOVER, table::WITHOUT_LEADER],
+];
 
-impl Figure {
-    /// The series that measure something. Verdicts are goals, and the member count over time is no single figure.
-    pub(crate) fn all(series: &[Series]) -> Vec<Self> {
-        let is_figure = |it: &&Series| {
-            let key = it.name.key.as_str();
-            ![HELD, BROKEN, UNRESOLVED].contains(&key) && !key.starts_with(MEMBERS_SEEN)
-        };
-        let figure = |it: &Series| Self {
-            name: it.name.clone(),
-            unit: it.unit,
-            quantiles: Quantiles::of(it.samples.iter().copied()),
-            is_lower_bound: it.is_lower_bound,
-        };
-        series.iter().filter(is_figure).map(figure).collect()
-    }
-
-    pub(crate) fn find<'a>(all: &'a [Self], name: &Name) -> Option<&'a Self> {
-        all.iter().find(|it| it.name == *name)
-    }
-
-    /// The median with its unit. It says so if some runs have no value although the median has one.
-    pub(crate) fn median(&self) -> String {
-        let Quantiles { median, never, seeds, .. } = self.quantiles;
-        let sign = if self.is_lower_bound && median.is_some() { "≥ " } else { "" };
-        let text = format!("{sign}{}", brief(median, self.unit));
-        if never > 0 && median.is_some() {
-            return format!("{text} ({} in {never} of {seeds})", brief(None, self.unit));
-        }
-        text
+fn family(Name { subject, metric, .. }: &Name) -> &'static str {
+    match FAMILIES.iter().find(|it| it.contains(metric)) {
+        Some(family) => family[0].key,
+        None if matches!(metric.kind, Kind::Event | Kind::Departure) => subject.words().0,
+        None => metric.key,
     }
 }
 
-impl Name {
-    /// The name for a column: that of `table.csv`, without the zone of a scenario that has no regions.
-    pub(crate) fn short(&self) -> String {
-        match &self.subject {
-            Subject::Zone(zone) if zone == NO_REGION => {
-                Self { subject: Subject::Pool, ..self.clone() }.to_string()
-            }
-            _ if self.key == BYTE_RATE.key && self.scope == Scope::Run => "B/s per node".into(),
-            Subject::Zone(_)
-            | Subject::Pool
-            | Subject::Event(_)
-            | Subject::Query(_)
-            | Subject::Crash
-            | Subject::Leave
-            | Subject::Route(_) => self.to_string(),
-        }
+/// Of figures that vary about equally, people ask first what clients saw, then for the time to recover, and then for the usual one
+/// of a family. Counters and the moments of faults mostly repeat the axes, and the end state has a sentence of its own.
+fn weight(Name { metric, .. }: &Name) -> f64 {
+    let usual = [
+        table::BYTE_RATE,
+        table::FAILOVER,
+        table::EVENT_T100,
+        table::KNOWN_T100,
+        table::FALSE_FAILURES,
+    ];
+    let is_detail = metric.is(table::PLACED) && !FAMILIES.iter().any(|it| it.contains(metric));
+    match metric.kind {
+        Kind::Zone | Kind::Route if metric.key != Measure::ClientsAffected.key() => 3.0,
+        _ if *metric == table::RECOVERY => 2.0,
+        _ if *metric == table::WRONG_VERDICTS => 1.6,
+        _ if usual.contains(metric) => 1.5,
+        _ if is_detail || metric.is(table::LEVEL) => 0.0,
+        Kind::Pool
+        | Kind::Event
+        | Kind::Query
+        | Kind::Departure
+        | Kind::Moment
+        | Kind::Zone
+        | Kind::Failover
+        | Kind::Route => 1.0,
     }
-
-    /// What the figure measures, for a heading.
-    pub(crate) fn title(&self) -> String {
-        let key = self.key.as_str();
-        let who = match key {
-            "first" => Some("the first node"),
-            "t50" => Some("half of the nodes"),
-            "t95" => Some("95 % of the nodes"),
-            "t99" => Some("99 % of the nodes"),
-            "t100" => Some("all nodes"),
-            _ => None,
-        };
-        let measure = Measure::ALL.iter().find(|it| it.key() == key);
-        let title = match (&self.subject, who, measure) {
-            (Subject::Event(name), Some(who), _) => {
-                format!("time until event \"{name}\" reaches {who}")
-            }
-            (Subject::Crash, Some(who), _) => format!("time until a crash is known to {who}"),
-            (Subject::Leave, Some(who), _) => format!("time until a leave is known to {who}"),
-            (Subject::Zone(zone), _, Some(it)) if it.scale() == Scale::Latency => {
-                format!("latency of {}{}, 99th percentile", it.label(), in_zone(zone))
-            }
-            (Subject::Zone(zone), _, Some(it)) => format!("{}{}", it.label(), in_zone(zone)),
-            _ if key == DATAGRAM_RATE => "datagrams sent per node and second".into(),
-            _ if key == FAILOVER => "time from the loss of a leader to the next write".into(),
-            _ => match pool_metrics().into_iter().flatten().find(|it| it.key == key) {
-                Some(metric) => metric.label.into(),
-                None => return self.to_string(),
-            },
-        };
-        match &self.scope {
-            Scope::Run => capitalized(&title),
-            Scope::Datacenter(name) => format!("{} (datacenter {name})", capitalized(&title)),
-            Scope::Wan => format!("{} (WAN pool)", capitalized(&title)),
-        }
-    }
-
-    pub(crate) fn is_more_better(&self) -> bool {
-        is_more_better(&self.key)
-    }
-
-    /// Figures of one family tell the same story, such as the times until half and until all nodes know of a crash.
-    fn family(&self) -> &str {
-        let key = self.key.as_str();
-        match &self.subject {
-            Subject::Event(_) if key.starts_with('t') => "event",
-            Subject::Event(_) => BYTE_RATE.key,
-            Subject::Crash => "crash",
-            Subject::Leave => "leave",
-            Subject::Pool if key == DATAGRAM_RATE => BYTE_RATE.key,
-            Subject::Pool if [FALSE_FAILED.key, BY_HEALTHY.key, BY_DEGRADED.key].contains(&key) => {
-                FALSE_FAILURES.key
-            }
-            Subject::Pool | Subject::Query(_) | Subject::Zone(_) | Subject::Route(_) => key,
-        }
-    }
-
-    /// Of figures that vary about equally, people ask first what clients saw, then for the time to recover, and then for
-    /// the usual one of a family.
-    fn weight(&self) -> f64 {
-        match self.subject {
-            Subject::Zone(_) if self.key == Measure::ClientsAffected.key() => 1.0,
-            Subject::Zone(_) | Subject::Route(_) => 3.0,
-            _ if self.key == RECOVERY.key => 2.0,
-            _ if [FALSE_FAILURES.key, BYTE_RATE.key, FAILOVER, "t100"].contains(&&*self.key) => 1.5,
-            Subject::Pool
-            | Subject::Event(_)
-            | Subject::Query(_)
-            | Subject::Crash
-            | Subject::Leave => 1.0,
-        }
-    }
-}
-
-fn capitalized(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
 }
 
 /// The figures whose medians differ most between some sets of runs, one of each family, the most varying first. A figure
@@ -167,7 +73,7 @@ pub(crate) fn varying(sets: &[(&Goals, &[Figure])], most: usize) -> Vec<Name> {
     for name in names {
         let own = Vec::from_iter(sets.iter().filter_map(|(_, all)| Figure::find(all, name)));
         let spread = spread(&own);
-        if spread < SPREAD_MIN {
+        if spread < SPREAD_MIN || weight(name) == 0.0 {
             continue;
         }
         let repeats = |kind| {
@@ -175,15 +81,15 @@ pub(crate) fn varying(sets: &[(&Goals, &[Figure])], most: usize) -> Vec<Name> {
             expected.eq(own.iter().map(|it| it.quantiles.clone()))
         };
         if sets[0].0.expectations().any(|it| repeats(it.kind)) {
-            taken.push(name.family());
+            taken.push(family(name));
         }
-        scored.push((spread * name.weight(), name));
+        scored.push((spread * weight(name), name));
     }
     scored.order_by(|a, b| b.0.total_cmp(&a.0));
     let mut chosen = Vec::new();
     for (_, name) in scored {
-        if chosen.len() < most && !taken.contains(&name.family()) {
-            taken.push(name.family());
+        if chosen.len() < most && !taken.contains(&family(name)) {
+            taken.push(family(name));
             chosen.push(name.clone());
         }
     }
@@ -218,24 +124,19 @@ fn spread(sets: &[&Figure]) -> f64 {
 mod tests {
     use super::*;
 
-    fn figure(subject: Subject, key: &str, unit: Unit, samples: &[Option<f64>]) -> Figure {
-        let name = Name { scope: Scope::Run, subject, key: key.into() };
-        Figure {
-            name,
-            unit,
-            quantiles: Quantiles::of(samples.iter().copied()),
-            is_lower_bound: false,
-        }
+    fn figure(name: &str, samples: &[Option<f64>]) -> Figure {
+        let name = Name::parse(name).unwrap();
+        Figure::of(&super::super::Series { name, samples: samples.into(), is_lower_bound: false })
     }
 
     #[test]
     fn one_figure_of_each_family_varies_and_noise_does_not() {
         let set = |crash: f64, noisy: f64| {
             [
-                figure(Subject::Crash, "t50", Unit::Seconds, &[Some(crash)]),
-                figure(Subject::Crash, "t100", Unit::Seconds, &[Some(crash + 1.0)]),
-                figure(Subject::Pool, "flaps", Unit::Count, &[Some(noisy), Some(90.0)]),
-                figure(Subject::Pool, "converged_at", Unit::Seconds, &[Some(2.0)]),
+                figure("crash.t50", &[Some(crash)]),
+                figure("crash.t100", &[Some(crash + 1.0)]),
+                figure("flaps", &[Some(noisy), Some(90.0)]),
+                figure("converged_at", &[Some(2.0)]),
             ]
         };
         let (goals, a, b) = (Goals::default(), set(5.0, 4.0), set(20.0, 6.0));
@@ -246,7 +147,7 @@ mod tests {
     #[test]
     fn a_median_does_not_hide_the_runs_without_an_answer() {
         let samples = [Some(0.002), Some(0.003), None];
-        let it = figure(Subject::Zone("a".into()), "write_latency", Unit::Latency, &samples);
+        let it = figure("zone.a.write_latency", &samples);
         assert_eq!(it.median(), "3 ms (no data in 1 of 3)");
     }
 }

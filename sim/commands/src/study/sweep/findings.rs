@@ -1,5 +1,7 @@
 //! The sentences with which a sweep or a comparison begins.
 
+use uwasa_sim_summary::Ending;
+
 use super::goals::{Goal, Goals, Kind};
 
 /// The beginning of a sentence if a topic holds, the sentence if it does not, the word for a set of runs that misses it, and
@@ -23,11 +25,22 @@ pub(crate) struct Verdicts {
     holds: [Vec<bool>; 3],
     /// For each of them, the positions of the sets that have such a goal.
     applies: [Vec<usize>; 3],
+    /// For each set, whether it has an outage that has not ended, and whether it has converged.
+    is_down: Vec<bool>,
+    has_converged: Vec<bool>,
+    /// The first of the sets that ended worst.
+    worst: Option<(usize, Ending)>,
 }
 
 impl Verdicts {
     /// Adds the next set.
     pub(crate) fn add(&mut self, goals: &Goals) {
+        let ending = &goals.1;
+        if self.worst.as_ref().is_none_or(|it| it.1.severity() < ending.severity()) {
+            self.worst = Some((self.is_down.len(), ending.clone()));
+        }
+        self.is_down.push(ending.outage > 0);
+        self.has_converged.push(ending.has_converged());
         for topic in 0..TOPICS.len() {
             let mut own = goals.0.iter().filter(|it| topic_of(it) == topic).peekable();
             self.applies[topic].extend(own.peek().map(|_| self.holds[topic].len()));
@@ -40,19 +53,31 @@ impl Verdicts {
         (!self.applies[0].is_empty()).then_some(&self.holds[0])
     }
 
-    /// A sentence on the first topic that applies, and one on each other that does not hold everywhere. `place` says in which
-    /// of several sets something holds, and `name` gives the name of the set at a position.
+    /// The outages that have not ended, a sentence on the first topic that applies, one on each other that does not hold
+    /// everywhere, and the state in which the cluster ended. `place` says in which of several sets something holds, and `name` gives the name of the set at a position.
     pub(crate) fn findings(
         &self,
         place: &dyn Fn(&[bool]) -> String,
         name: &dyn Fn(usize) -> String,
     ) -> Vec<Finding> {
         let first = self.applies.iter().position(|it| !it.is_empty());
-        let mut findings = Vec::new();
+        let Some((worst, ending)) = &self.worst else { return Vec::new() };
+        let is_single = self.is_down.len() == 1;
+        let outage =
+            ending.outages().map(|text| match text.split_once('.').filter(|_| !is_single) {
+                Some((_, which)) => {
+                    format!("An outage has not ended {}.{which}", place(&self.is_down))
+                }
+                None => text,
+            });
+        let mut findings = Vec::from_iter(outage.map(|text| Finding { is_good: false, text }));
         for (topic, ([yes, no, _, needed], holds)) in TOPICS.iter().zip(&self.holds).enumerate() {
             let is_good = !holds.contains(&false);
             let text = match (&holds[..], &self.applies[topic][..]) {
-                _ if is_good && Some(topic) != first => continue,
+                // Clients that got answers only before an outage are not served.
+                _ if is_good && (Some(topic) != first || topic == 1 && ending.outage > 0) => {
+                    continue;
+                }
                 ([_], _) => format!("{}.", if is_good { yes } else { no }),
                 // The other sets miss nothing only because nothing is asked of them.
                 (_, [only]) => format!(
@@ -64,6 +89,18 @@ impl Verdicts {
             };
             findings.push(Finding { is_good, text });
         }
+        let (all, own) = (
+            format!("The cluster ended converged {}.", place(&self.has_converged)),
+            ending.in_words(),
+        );
+        let text = match ending.severity() {
+            _ if is_single => format!("The cluster ended {own}."),
+            (false, false, 0.0) => all.replacen("converged", &ending.state(), 1),
+            _ => format!("{all} With {}, it ended {own}.", name(*worst)),
+        };
+        findings.extend(
+            ending.is_known().then(|| Finding { is_good: ending.trouble().is_none(), text }),
+        );
         findings
     }
 }
@@ -77,8 +114,11 @@ const fn topic_of(goal: &Goal) -> usize {
     }
 }
 
-/// The verdict on a set of runs in one word. `DOWN` and `FAIL` take precedence over a missed expectation, because they explain it.
-pub(super) fn result(goals: &Goals) -> &'static str {
+/// The verdict on a set of runs in one word, and its end state unless that is good: `PASS, split`. `DOWN` and `FAIL` take precedence
+/// over a missed expectation, because they explain it. An outage that has not ended passes only if something was expected.
+pub(super) fn result(goals: &Goals) -> String {
     let missed = goals.0.iter().filter(|it| !it.is_met()).map(topic_of).max();
-    missed.map_or("PASS", |topic| TOPICS[topic][2])
+    let is_down = goals.1.outage > 0 && goals.expectations().next().is_none();
+    let word = missed.or(is_down.then_some(1)).map_or("PASS", |topic| TOPICS[topic][2]);
+    goals.1.trouble().map_or_else(|| word.into(), |trouble| format!("{word}, {trouble}"))
 }

@@ -3,8 +3,11 @@
 
 use serde_json::{Value, json};
 use uwasa_sim_base::{PPM, count, counted};
-use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::statistic::{Quantiles, Sample};
 use uwasa_sim_report::expectations::brief;
+use uwasa_sim_scenario::Measure;
+use uwasa_sim_scenario::figures::{Name, ROUTE_ANSWER};
+use uwasa_sim_summary::Ending;
 use uwasa_sim_summary::outcome::misses_allowed;
 
 use super::expectations::Limits;
@@ -104,12 +107,35 @@ fn excess(value: Option<f64>, limits: Limits) -> f64 {
         + limits.at_least.map_or(0.0, |least| beyond(least, value))
 }
 
-/// The scenario's expectations in their order, and then the goals that every scenario has.
+/// The scenario's expectations in their order, and then the goals that every scenario has. Beside them stands the state in which the
+/// runs ended, which is no goal, because users simulate lasting outages on purpose.
 #[derive(Clone, Default)]
-pub(crate) struct Goals(pub(crate) Vec<Goal>);
+pub(crate) struct Goals(pub(crate) Vec<Goal>, pub(crate) Ending);
+
+/// Whether each kind of request succeeded at least once, in every datacenter and on every route; `None`: there are no clients.
+pub(crate) fn is_answered(run: &[(Name, Sample)]) -> Option<bool> {
+    // These figures have no sample unless a request of their kind has succeeded.
+    use Measure::{
+        DnsLatency, HttpLatency, LocksLost, ReadLatency, WatchesUnavailable, WriteLatency,
+    };
+    let witnesses =
+        [WriteLatency, ReadLatency, DnsLatency, HttpLatency, WatchesUnavailable, LocksLost]
+            .map(Measure::key);
+    let is_served = |(name, sample): &(Name, Sample)| {
+        let mut zones =
+            run.iter().filter(|it| it.0.metric == name.metric && it.0.scope == name.scope);
+        match name.metric {
+            it if it == ROUTE_ANSWER => Some(*sample != Sample::Never),
+            it => witnesses.contains(&it.key).then(|| zones.any(|it| it.1 != Sample::Never)),
+        }
+    };
+    run.iter().filter_map(is_served).min()
+}
 
 impl Goals {
-    pub(crate) fn add(&mut self, row: &RunRow) {
+    /// `samples` are those of the row.
+    pub(crate) fn add(&mut self, row: &RunRow, samples: &[(Name, Sample)]) {
+        self.1.add(samples);
         for (index, verdict) in row.root.verdicts.iter().enumerate() {
             // Rows of releases up to 0.1.6 have only the verdicts.
             let name = || format!("expect[{index}]");
@@ -123,7 +149,7 @@ impl Goals {
                 goal.excess += if verdict.held { 0.0 } else { excess(figure.value, figure.limits) };
             }
         }
-        if let Some(is_answered) = row.is_answered() {
+        if let Some(is_answered) = is_answered(samples) {
             self.count(Kind::Answers, &|| "the clients get answers".into(), is_answered);
         }
         self.count(Kind::Invariants, &|| "no invariant is violated".into(), row.root.broken() == 0);

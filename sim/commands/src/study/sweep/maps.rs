@@ -2,19 +2,17 @@
 
 use uwasa_sim_base::{counted, thousands};
 use uwasa_sim_engine::results::metric_table::{
-    FALSE_FAILURES, OWN_SIDE, RECOVERY, SPLIT_DELIVERED, SPLIT_DETECTED, SPLIT_MERGED,
-    SPLIT_NOTICED, Unit,
+    self as table, FALSE_FAILURES, Kind, MORE, OWN_SIDE, RECOVERY, SPLIT_DELIVERED, SPLIT_DETECTED,
+    SPLIT_MERGED, SPLIT_NOTICED, Unit,
 };
-use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_report::Rerun;
 use uwasa_sim_report::plot::Shade;
 
-use super::figures::Figure;
 use super::grid::{Grid, Shard};
 use super::labels::Label;
 use super::plan::Manifest;
-use super::series::{MEMBERS_SEEN, Name, Series, is_more_better, pool_keys};
 use super::table::aligned;
+use super::{Figure, Name, Series};
 
 /// The figures whose names do not tell enough.
 const TITLES: [(&str, &str); 7] = [
@@ -55,6 +53,9 @@ impl Drawing {
             };
             problems.push(format!("--label {key}={text}: {key} is no axis of the grid: {remedy}"));
         }
+        let pool_keys = Vec::from_iter(
+            [Kind::Pool, Kind::Failover].into_iter().flat_map(table::of_kind).map(|it| it.key),
+        );
         for name in &self.figures {
             if manifest.shard != Shard::WHOLE {
                 problems.push(format!(
@@ -64,10 +65,10 @@ impl Drawing {
                 problems.push(format!(
                     "--map {name}: the grid has one point: add a --grid with several values"
                 ));
-            } else if !name.contains('.') && !pool_keys().contains(&name.as_str()) {
+            } else if !name.contains('.') && !pool_keys.contains(&name.as_str()) {
                 problems.push(format!(
                     "--map {name}: there is no such figure: {}",
-                    choices(name, &pool_keys())
+                    choices(name, &pool_keys)
                 ));
             }
         }
@@ -84,29 +85,11 @@ fn choices(name: &str, known: &[&str]) -> String {
     }
 }
 
-/// One figure at one point.
-struct Cell {
-    /// `None`: it never happened.
-    worst: Option<f64>,
-    median: Option<f64>,
-    /// An outage had not ended, so the cell is worse than any in which all have.
-    is_lower_bound: bool,
-}
-
-impl Cell {
-    fn of(seeds: &Quantiles, more_is_better: bool, is_lower_bound: bool) -> Self {
-        let worst = if more_is_better && seeds.never == 0 { seeds.min } else { seeds.max };
-        Self { worst, median: seeds.median, is_lower_bound }
-    }
-}
-
 /// One figure at every point.
 pub(super) struct Map {
     pub(super) name: String,
-    /// Its unit, and whether more of it is better; `None` until a point has had it.
-    kind: Option<(Unit, bool)>,
     /// `None`: that point does not have it.
-    cells: Vec<Option<Cell>>,
+    cells: Vec<Option<Figure>>,
     /// The figures that the first point has, as advice.
     others: Vec<String>,
 }
@@ -115,48 +98,34 @@ impl Map {
     /// One for each different figure.
     pub(super) fn all(Drawing { figures, .. }: &Drawing) -> Vec<Self> {
         let new = figures.iter().enumerate().filter(|(at, it)| !figures[..*at].contains(it));
-        new.map(|(_, name)| Self {
-            name: name.clone(),
-            kind: None,
-            cells: Vec::new(),
-            others: Vec::new(),
-        })
-        .collect()
+        new.map(|(_, name)| Self { name: name.clone(), cells: Vec::new(), others: Vec::new() })
+            .collect()
     }
 
     /// The map of a figure that has been collected already. `None`: that point does not have it.
     pub(super) fn of(name: &Name, points: &[Option<&Figure>]) -> Self {
-        let more_is_better = name.is_more_better();
-        let cell = |it: &Option<&Figure>| {
-            it.map(|it| Cell::of(&it.quantiles, more_is_better, it.is_lower_bound))
-        };
-        Self {
-            name: name.to_string(),
-            kind: points.iter().flatten().next().map(|it| (it.unit, more_is_better)),
-            cells: points.iter().map(cell).collect(),
-            others: Vec::new(),
-        }
+        let cells = points.iter().map(|it| it.cloned()).collect();
+        Self { name: name.to_string(), cells, others: Vec::new() }
+    }
+
+    /// Its unit, and whether more of it is better; `None`: no point has it.
+    fn kind(&self) -> Option<(Unit, bool)> {
+        self.cells.iter().flatten().next().map(|it| (it.unit, it.name.metric.is(MORE)))
     }
 
     /// Adds the next point.
     pub(super) fn add(&mut self, all: &[Series]) {
         if self.cells.is_empty() {
-            let listed = all.iter().filter(|it| !it.name.key.starts_with(MEMBERS_SEEN));
+            let listed = all.iter().filter(|it| it.name.metric.kind != Kind::Moment);
             self.others = listed.map(|it| it.name.to_string()).collect();
         }
-        let cell = all.iter().find(|it| it.name.to_string() == self.name).map(|series| {
-            let (it, more_is_better) =
-                (Quantiles::of(series.samples.clone()), is_more_better(&series.name.key));
-            self.kind = Some((series.unit, more_is_better));
-            Cell::of(&it, more_is_better, series.is_lower_bound)
-        });
-        self.cells.push(cell);
+        self.cells.push(all.iter().find(|it| it.name.to_string() == self.name).map(Figure::of));
     }
 
     /// `Some` if no point has the figure.
     pub(super) fn problem(&self) -> Option<String> {
         let advice = choices(&self.name, &Vec::from_iter(self.others.iter().map(String::as_str)));
-        self.kind.is_none().then(|| {
+        self.kind().is_none().then(|| {
             format!(
                 "--map {}: no run has this figure: {advice}. The results are kept, so drawing another figure takes no time",
                 self.name
@@ -171,8 +140,8 @@ impl Map {
 
     /// Row by row: the colour, the worst value, and the median if that is another.
     pub(super) fn heat(&self) -> Vec<(Shade, [String; 2])> {
-        let (unit, more_is_better) = self.kind.unwrap_or((Unit::Count, false));
-        let values = || self.cells.iter().flatten().filter_map(|it| it.worst);
+        let (unit, more_is_better) = self.kind().unwrap_or((Unit::Count, false));
+        let values = || self.cells.iter().flatten().filter_map(Figure::worst_value);
         let (least, most) = (values().fold(f64::INFINITY, f64::min), values().fold(0.0, f64::max));
         let shade = |value: f64| {
             // The root keeps small differences visible beside one very bad cell.
@@ -186,26 +155,26 @@ impl Map {
                 false => graded(value - least),
             }
         };
-        let cell = |cell: &Option<Cell>| {
-            let Some(cell @ Cell { worst, median, is_lower_bound }) = cell else {
+        let cell = |cell: &Option<Figure>| {
+            let Some(cell) = cell else {
                 return (Shade::Absent, ["-".into(), String::new()]);
             };
-            let texts = [self.words(*worst), self.words(*median)];
+            let texts = [cell.worst_value(), cell.quantiles.median].map(|it| self.words(it));
             let median =
                 if texts[0] == texts[1] { String::new() } else { format!("median {}", texts[1]) };
-            let known = worst.filter(|_| !is_lower_bound);
+            let known = cell.worst_value().filter(|_| !cell.is_lower_bound);
             (known.map_or(Shade::Never, shade), [self.worst_words(cell), median])
         };
         self.cells.iter().map(cell).collect()
     }
 
-    fn worst_words(&self, cell: &Cell) -> String {
-        let sign = if cell.is_lower_bound && cell.worst.is_some() { "≥ " } else { "" };
-        format!("{sign}{}", self.words(cell.worst))
+    fn worst_words(&self, cell: &Figure) -> String {
+        let sign = if cell.is_lower_bound && cell.worst_value().is_some() { "≥ " } else { "" };
+        format!("{sign}{}", self.words(cell.worst_value()))
     }
 
     fn words(&self, value: Option<f64>) -> String {
-        let unit = self.kind.map_or(Unit::Count, |it| it.0);
+        let unit = self.kind().map_or(Unit::Count, |it| it.0);
         value.map_or_else(
             || "never".into(),
             |it| {
@@ -249,10 +218,10 @@ impl Map {
     }
 
     /// The first of the worst cells among these points.
-    fn worst(&self, points: std::ops::Range<usize>) -> Option<(usize, &Cell)> {
-        let sign = if self.kind?.1 { -1.0 } else { 1.0 };
-        let badness = |cell: &Cell| {
-            cell.worst.map_or((true, f64::INFINITY), |it| (cell.is_lower_bound, sign * it))
+    fn worst(&self, points: std::ops::Range<usize>) -> Option<(usize, &Figure)> {
+        let sign = if self.kind()?.1 { -1.0 } else { 1.0 };
+        let badness = |cell: &Figure| {
+            cell.worst_value().map_or((true, f64::INFINITY), |it| (cell.is_lower_bound, sign * it))
         };
         let cells = points.filter_map(|index| Some((index, self.cells[index].as_ref()?)));
         cells.reduce(|worst, it| if badness(it.1) > badness(worst.1) { it } else { worst })
@@ -261,15 +230,14 @@ impl Map {
 
 #[cfg(test)]
 mod tests {
-    use super::super::series::{Scope, Subject};
     use super::*;
 
-    fn map(key: &str, unit: Unit, points: &[&[Option<f64>]]) -> Map {
+    fn map(key: &str, points: &[&[Option<f64>]]) -> Map {
         let mut map =
             Map::all(&Drawing { figures: vec![key.into()], labels: Vec::new() }).remove(0);
         for samples in points {
-            let name = Name { scope: Scope::Run, subject: Subject::Pool, key: key.into() };
-            let series = [Series { name, unit, samples: samples.to_vec(), is_lower_bound: false }];
+            let name = Name::parse(key).unwrap();
+            let series = [Series { name, samples: samples.to_vec(), is_lower_bound: false }];
             map.add(if samples.is_empty() { &[] } else { &series });
         }
         map
@@ -278,7 +246,7 @@ mod tests {
     #[test]
     fn a_cell_shows_its_worst_seed_and_never_is_worse_than_any_time() {
         let points: [&[_]; 4] = [&[Some(1.0)], &[Some(1.0), Some(5.0)], &[Some(1.0), None], &[]];
-        let map = map("split_merged", Unit::Seconds, &points);
+        let map = map("split_merged", &points);
         let (shades, texts): (Vec<_>, Vec<_>) = map.heat().into_iter().unzip();
         assert_eq!(shades, [Shade::Graded(0.0), Shade::Graded(1.0), Shade::Never, Shade::Absent]);
         assert_eq!(texts[1], ["5.00 s", "median 1.00 s"]);
@@ -287,7 +255,7 @@ mod tests {
 
     #[test]
     fn an_outage_that_did_not_end_is_worse_than_a_longer_one_that_did() {
-        let mut map = map("outage", Unit::Duration, &[&[Some(30.0)], &[Some(5.0)]]);
+        let mut map = map("without_leader", &[&[Some(30.0)], &[Some(5.0)]]);
         map.cells[1].as_mut().unwrap().is_lower_bound = true;
         assert_eq!(map.heat()[1], (Shade::Never, ["≥ 5.00 s".into(), String::new()]));
         assert_eq!(map.worst(0..2).map(|it| it.0), Some(1));
@@ -295,7 +263,7 @@ mod tests {
 
     #[test]
     fn the_worst_share_of_replies_is_the_lowest() {
-        let map = map("query_acks", Unit::Percent, &[&[Some(100.0)], &[Some(100.0), Some(40.0)]]);
+        let map = map("query_acks", &[&[Some(100.0)], &[Some(100.0), Some(40.0)]]);
         assert_eq!(map.heat()[0].0, Shade::Perfect);
         assert_eq!(map.heat()[1].1[0], "40.0 %");
         assert_eq!(map.worst(0..2).map(|it| it.0), Some(1));

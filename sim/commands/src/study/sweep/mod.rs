@@ -3,7 +3,7 @@
 mod across;
 mod boundary;
 mod charts;
-mod clients;
+mod entry;
 mod expectations;
 mod figures;
 mod findings;
@@ -21,7 +21,6 @@ pub(crate) mod plots;
 mod row;
 mod run;
 mod seeds;
-mod series;
 mod store;
 mod table;
 
@@ -35,10 +34,10 @@ use uwasa_sim_base::folder;
 use uwasa_sim_engine::run::runner::RunError;
 
 pub(crate) use boundary::magnitude;
-pub(crate) use figures::{Figure, varying};
+pub(crate) use figures::varying;
 pub(crate) use findings::{Finding, Verdicts};
 pub(crate) use fold::fold;
-pub(crate) use goals::{Goal, Goals, Kind};
+pub(crate) use goals::{Goal, Goals, Kind, is_answered};
 pub use grid::{Axis, Grid, Point, Shard};
 pub(crate) use labels::Label;
 pub(crate) use maps::Drawing;
@@ -47,13 +46,12 @@ pub(crate) use merge::merge_and_draw;
 pub(crate) use overview::{Overview, cell};
 pub use plan::{Manifest, Order, Plan, PlanSource};
 pub(crate) use row::RunRow;
-pub use row::{Event, Gone, Invariant, Sizes, Verdict};
 pub use run::{Done, Sweep};
 pub(crate) use seeds::seeds_csv;
-pub(crate) use series::Collector;
-pub use series::{Name, Scope, Series, Subject};
 pub(crate) use store::Completed;
 pub use store::{CSV, MARKDOWN, RESULTS, Store};
+pub(crate) use uwasa_sim_scenario::figures::Name;
+pub(crate) use uwasa_sim_summary::figures::{Collector, Figure, Series};
 
 /// Why a sweep could not be done.
 #[derive(Debug, Error)]

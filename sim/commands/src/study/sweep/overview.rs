@@ -3,21 +3,21 @@
 use std::cmp::Reverse;
 
 use uwasa_core::collections::Order as _;
-use uwasa_sim_engine::results::metric_table::{RECOVERY, SPLIT_DETECTED};
+use uwasa_sim_engine::results::metric_table::{FAILOVER, RECOVERY, SPLIT_DETECTED};
 
 use super::boundary::{edge, place};
-use super::figures::{Figure, varying};
+use super::figures::varying;
 use super::findings::{Finding, Verdicts, result};
 use super::goals::{Goal, Goals, Kind};
 use super::grid::Grid;
-use super::series::{FAILOVER, Name, Series};
+use super::{Figure, Name, Series};
 
 /// A larger grid has no readable picture. It keeps only its verdicts, so that memory does not limit a sweep.
 pub(super) const POINTS_MAX: usize = 1_000;
 /// The most figures that are shown beside those of the expectations.
 const VARYING_MAX: usize = 4;
 /// The keys of the times that the pictures show.
-pub(super) const MAIN_TIMES: [&str; 4] = [FAILOVER, "t100", RECOVERY.key, SPLIT_DETECTED.key];
+pub(super) const MAIN_TIMES: [&str; 4] = [FAILOVER.key, "t100", RECOVERY.key, SPLIT_DETECTED.key];
 /// The most of those that get a chart each. Every name of an event has its own time.
 const MAIN_TIMES_MAX: usize = 6;
 
@@ -118,7 +118,7 @@ impl Overview {
 
     /// The times for which people ask first, such as that until an event has reached all nodes.
     pub(super) fn main_times(&self) -> Vec<Name> {
-        let mut names = self.names(&|it| MAIN_TIMES.contains(&it.key.as_str()));
+        let mut names = self.names(&|it| MAIN_TIMES.contains(&it.metric.key));
         names.truncate(MAIN_TIMES_MAX);
         names
     }
@@ -138,7 +138,7 @@ impl Overview {
         let mut table = vec![head];
         for (index, point) in self.points.iter().enumerate() {
             let mut row = Vec::from_iter(self.axes.point(index).0.into_iter().map(|it| it.1));
-            row.push(result(&point.goals).into());
+            row.push(result(&point.goals));
             for goal in goals.iter().map(|it| point.goals.get(it.kind)) {
                 row.push(goal.map_or_else(|| "-".into(), cell));
             }

@@ -4,6 +4,7 @@ use uwasa_sim_base::{count, counted};
 use uwasa_sim_report::plot::Shade;
 use uwasa_sim_report::{Page, ReportError, Rerun};
 
+use super::Name;
 use super::across::Lines;
 use super::charts::Picture;
 use super::findings::Finding;
@@ -11,7 +12,6 @@ use super::goals::{Goal, Kind};
 use super::maps::Map;
 use super::overview::{Overview, POINTS_MAX};
 use super::plots::{Chart, STYLE, section};
-use super::series::Name;
 
 /// The name of the page in the directory of a study.
 pub(crate) const PAGE: &str = "report.html";
@@ -19,7 +19,8 @@ pub(crate) const PAGE: &str = "report.html";
 const SHADES: &str = "Each cell shows its worst seed. Darker: worse; purple: never, or no end.";
 /// What the words in the column `result` mean.
 const RESULTS: &str = "PASS: everything holds. MISS: an expectation is missed. DOWN: in some seed, no request of some kind \
-    succeeded. FAIL: an invariant is violated. The other figures are medians over the seeds; table.csv has all of them.";
+    succeeded, or an outage has not ended. FAIL: an invariant is violated. After a comma stands the worst state in which a seed ended. \
+    The other figures are medians over the seeds; table.csv has all of them.";
 
 /// Begins the page of a study with its title and its answer.
 pub(crate) fn begin(title: &str, findings: &[Finding]) -> Page {

@@ -5,12 +5,11 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, ErrorKind, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use uwasa_sim_engine::results::statistic::Sample;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::SweepError;
 use super::plan::Manifest;
-use super::row::{Line, REQUIRED};
+use super::row::Line;
 
 /// Most bytes of a row.
 const ROW_MAX: u64 = 64 << 20;
@@ -160,10 +159,8 @@ fn checked(line: &[u8], manifest: &Manifest) -> Result<usize, String> {
     let text = str::from_utf8(line).map_err(|_| "is not UTF-8".to_owned())?;
     let row: Line =
         serde_json::from_str(text).map_err(|error| format!("is not a valid row: {error}"))?;
-    if let Some(metric) =
-        REQUIRED.iter().find(|it| row.run.root.values.sample(it) == Sample::Absent)
-    {
-        return Err(format!("is not a valid row: missing field `{}`", metric.json_key()));
+    if let Some(problem) = row.run.root.problem() {
+        return Err(format!("is not a valid row: {problem}"));
     }
     let (point, seed) = manifest
         .unit(row.unit)

@@ -1,15 +1,15 @@
 //! The charts on the pages of studies: a figure along an axis, over a grid, and over the seeds of two sides.
 
 use uwasa_sim_base::{count, sorted};
-use uwasa_sim_engine::results::metric_table::Unit;
+use uwasa_sim_engine::results::metric_table::{MORE, Unit};
 use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_report::expectations::brief;
 use uwasa_sim_report::plot::{Area, Axis, Heat, Line, Plot, Shade, Stroke};
 use uwasa_sim_report::{Page, ReportError};
 
+use super::Figure;
 use super::across::{Across, Lines};
 use super::expectations::Limits;
-use super::figures::Figure;
 use super::grid::{self, Grid};
 
 /// The style of pages that have such charts.
@@ -75,7 +75,7 @@ impl Chart {
     pub(super) fn lines(layout: &Lines, points: &[Option<&Figure>]) -> Option<Self> {
         let Figure { name, unit, .. } = points.iter().flatten().next()?;
         let worst =
-            |it: &Quantiles| if name.is_more_better() && it.never == 0 { it.min } else { it.max };
+            |it: &Quantiles| if name.metric.is(MORE) && it.never == 0 { it.min } else { it.max };
         let all = || points.iter().flatten().map(|it| &it.quantiles);
         let values = sorted(all().flat_map(|it| [it.median, worst(it)]).flatten());
         let (y, top) = scale(*unit, &values, all().any(|it| it.never > 0));

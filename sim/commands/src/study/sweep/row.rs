@@ -4,22 +4,26 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use uwasa_sim_base::{count, reached, seconds};
+use uwasa_sim_base::{count, seconds};
 use uwasa_sim_engine::check::Standing;
 use uwasa_sim_engine::results::Run;
-use uwasa_sim_engine::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, CONVERGED_AT, DATAGRAMS, FALSE_FAILED, FALSE_FAILURES,
-    LAST_FAULT, Metric, PROBES_FAILED, RECOVERY, REFUTATIONS, SUSPICIONS, Values, walk,
+use uwasa_sim_engine::results::metrics::{self, ClusterSize, SeedResult};
+use uwasa_sim_engine::results::statistic::Sample;
+use uwasa_sim_engine::results::values::{Part, Values};
+use uwasa_sim_scenario::figures::{
+    BROKEN, BYTE_RATE, CONVERGED_AT, DATAGRAM_RATE, DATAGRAMS, ENDED_WITH_LEADER, FAILOVER,
+    FALSE_FAILED, FALSE_FAILURES, HELD, Kind, LAST_FAULT, MEMBERS_SEEN, Metric, Name,
+    PROBES_FAILED, RECOVERY, REFUTATIONS, RTT_ERROR, SUSPICIONS, Scope, Subject, VERDICT,
+    WITHOUT_LEADER, WRONG_VERDICTS, of_kind,
 };
-use uwasa_sim_engine::results::metrics::{self, ClusterSize, Departure, EventSpread, SeedResult};
-use uwasa_sim_engine::results::query_names::{QueryName, query_names};
 use uwasa_sim_scenario::{Scenario, Spec};
+use uwasa_sim_summary::figures::named;
 
-use super::clients::{ClientRow, RouteRow};
+use super::entry::Entry;
 use super::expectations::Expectation;
 
 /// The metrics that every release has stored.
-pub(crate) const REQUIRED: [&Metric; 8] = [
+const REQUIRED: [&Metric; 8] = [
     FALSE_FAILED,
     FALSE_FAILURES,
     BYTE_RATE,
@@ -50,7 +54,7 @@ pub(crate) struct RunRow {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) datacenters: Vec<DatacenterRow>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) routes: Vec<RouteRow>,
+    pub(super) routes: Vec<Entry>,
     /// One for each of the root's verdicts. Rows of releases up to 0.1.6 have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) expectations: Vec<Expectation>,
@@ -77,69 +81,139 @@ pub(crate) struct PoolRow {
     pub(crate) held: bool,
     pub(crate) verdicts: Vec<Verdict>,
     pub(crate) invariants: Vec<Invariant>,
-    pub(crate) events: Vec<Event>,
+    events: Vec<Entry>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) queries: Vec<QueryRow>,
-    pub(crate) departures: Vec<Gone>,
+    queries: Vec<Entry>,
+    departures: Vec<Entry>,
+    cluster_size: Option<Sizes>,
+    /// This and the zones are stored only with servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    writes_again_s: Option<Vec<Option<f64>>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    zones: Option<Vec<Entry>>,
+    /// The figures of the pool, by their keys in JSON.
     #[serde(flatten)]
-    pub(crate) values: Values,
-    pub(crate) cluster_size: Option<Sizes>,
-    #[serde(flatten)]
-    pub(crate) clients: Option<ClientRow>,
-}
-
-/// The replies to all queries of one name, in percent of those that were owed; `None`: none were.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct QueryRow {
-    pub(super) name: String,
-    pub(super) acks: Option<f64>,
-    pub(super) responses: Option<f64>,
+    figures: BTreeMap<String, Value>,
 }
 
 impl RunRow {
     pub(crate) fn of(spec: &Spec, run: Run) -> Self {
-        let pools = spec.datacenters.iter().zip(&run.datacenters).filter(|_| spec.wan.is_some());
-        let rows = pools
-            .map(|(it, run)| DatacenterRow { name: it.name.clone(), pool: PoolRow::of(it, run) });
-        let root = PoolRow::of(spec.root(), run.root());
-        let (datacenters, routes) = (rows.collect(), RouteRow::all(spec, &run));
-        let expectations = Expectation::all(spec, run);
-        Self { root, datacenters, routes, expectations, warning: None }
+        let all = run.figures(spec);
+        let pools =
+            spec.datacenters.iter().zip(&run.datacenters).zip(&all).filter(|_| spec.wan.is_some());
+        let rows = pools.map(|((it, run), (_, values))| DatacenterRow {
+            name: it.name.clone(),
+            pool: PoolRow::of(it, run, values),
+        });
+        let root = PoolRow::of(spec.root(), run.root(), &all[all.len() - 1].1);
+        let routes = all.iter().flat_map(|it| it.1.parts(Kind::Route)).map(Entry::of).collect();
+        Self {
+            root,
+            datacenters: rows.collect(),
+            routes,
+            expectations: Expectation::all(spec, run),
+            warning: None,
+        }
     }
 
-    /// Whether each kind of request succeeded at least once, in every datacenter and on every route; `None`: there are no clients.
-    pub(crate) fn is_answered(&self) -> Option<bool> {
-        let pools = self.datacenters.iter().map(|it| &it.pool).chain([&self.root]);
-        let local = pools.filter_map(|it| it.clients.as_ref()?.is_answered());
-        let remote = self.routes.iter().map(|it| it.failed < it.requests);
-        local.chain(remote).reduce(|one, other| one && other)
+    /// Every sample with its name.
+    pub(crate) fn samples(&self) -> Vec<(Name, Sample)> {
+        let mut root = self.root.values();
+        root.0.extend(self.routes.iter().map(|it| it.part(Kind::Route)));
+        let scope = if self.datacenters.is_empty() { Scope::Run } else { Scope::Wan };
+        let others = self
+            .datacenters
+            .iter()
+            .map(|it| (Scope::Datacenter(it.name.clone()), it.pool.values()));
+        named(&Vec::from_iter(others.chain([(scope, root)])))
     }
 }
 
 impl PoolRow {
-    pub(crate) fn of(pool: &Scenario, run: &SeedResult) -> Self {
+    fn of(pool: &Scenario, run: &SeedResult, values: &Values) -> Self {
         let verdict = |it: &metrics::Verdict| Verdict { held: it.held, at_s: it.at.map(seconds) };
-        let layout = [&REQUIRED[..], &[BY_HEALTHY, BY_DEGRADED, LAST_FAULT, RECOVERY]].concat();
+        let entries = |kind| values.parts(kind).map(Entry::of).collect();
+        let own = values.parts(Kind::Pool).flat_map(Part::json).filter(|it| !it.0.is(VERDICT));
+        let again = values.samples(&Subject::Pool, FAILOVER).map(Sample::value);
         Self {
             config_hash: format!("{:016x}", pool.config_hash),
             trace_hash: format!("{:016x}", run.trace_hash),
             nodes: pool.members().len(),
             duration_s: seconds(pool.duration),
-            held: run.verdicts.iter().all(|verdict| verdict.held),
+            held: values.count(HELD) > 0,
             verdicts: run.verdicts.iter().map(verdict).collect(),
             invariants: run.invariants.iter().map(invariant).collect(),
-            events: run.events.iter().map(event).collect(),
-            queries: query_names(std::slice::from_ref(run)).iter().map(query).collect(),
-            departures: run.departures.iter().map(gone).collect(),
-            values: Values::of(pool, run).select(&walk(&layout)),
+            events: entries(Kind::Event),
+            queries: entries(Kind::Query),
+            departures: entries(Kind::Departure),
             cluster_size: Some(Sizes::of(&run.recovery.cluster_size)),
-            clients: run.writes.as_ref().map(ClientRow::of),
+            writes_again_s: run.writes.as_ref().map(|_| again.collect()),
+            zones: run.writes.as_ref().map(|_| entries(Kind::Zone)),
+            figures: own.map(|(metric, value)| (metric.json_key(), value)).collect(),
         }
     }
 
-    pub(crate) fn datagrams_per_node_second(&self) -> f64 {
+    /// What makes it no row of any release.
+    pub(super) fn problem(&self) -> Option<String> {
+        of_kind(Kind::Pool).find_map(|it| match self.figures.get(&it.json_key()) {
+            None => REQUIRED.contains(&it).then(|| format!("missing field `{}`", it.json_key())),
+            Some(value) => Option::<f64>::deserialize(value).err().map(|it| it.to_string()),
+        })
+    }
+
+    /// A figure of the pool.
+    fn sample(&self, metric: &Metric) -> Sample {
+        let stored = |it: &Metric| self.figures.get(&it.json_key()).map(Value::as_f64);
+        // Releases up to 0.2.0 computed the rate of datagrams from the row, and their tables left out the counters.
+        let is_old = stored(WRONG_VERDICTS).is_none();
         let node_seconds = (count(self.nodes) * self.duration_s).max(f64::MIN_POSITIVE);
-        count(self.values.count(DATAGRAMS)) / node_seconds
+        match stored(metric) {
+            _ if metric == HELD => usize::from(self.held).into(),
+            _ if metric == BROKEN => self.broken().into(),
+            None if metric == DATAGRAM_RATE => {
+                stored(DATAGRAMS).flatten().map(|it| it / node_seconds).into()
+            }
+            _ if is_old
+                && [DATAGRAMS, PROBES_FAILED, SUSPICIONS, REFUTATIONS, LAST_FAULT]
+                    .contains(&metric) =>
+            {
+                Sample::Absent
+            }
+            _ if metric == RECOVERY && stored(LAST_FAULT).flatten().is_none() => Sample::Absent,
+            Some(None) if [LAST_FAULT, RTT_ERROR].contains(&metric) => Sample::Absent,
+            Some(value) => Sample::from(value).unended_if(
+                metric == WITHOUT_LEADER && stored(ENDED_WITH_LEADER) == Some(Some(0.0)),
+            ),
+            None => Sample::Absent,
+        }
+    }
+
+    /// The figures as the run had them.
+    fn values(&self) -> Values {
+        let lists = [
+            (&self.events, Kind::Event),
+            (&self.queries, Kind::Query),
+            (&self.departures, Kind::Departure),
+        ];
+        let mut parts = Vec::from_iter(
+            lists.iter().flat_map(|(all, kind)| all.iter().map(|it| it.part(*kind))),
+        );
+        parts.push(Part::new(
+            Subject::Pool,
+            &Vec::from_iter(of_kind(Kind::Pool).map(|it| (it, self.sample(it)))),
+        ));
+        for (at, seen) in
+            self.cluster_size.iter().flat_map(|it| it.at_s.iter().zip(&it.seen_median))
+        {
+            parts.push(Part::new(
+                Subject::Moment(format!("{at}s")),
+                &[(MEMBERS_SEEN, (*seen).into())],
+            ));
+        }
+        parts.extend(self.zones.iter().flatten().map(|it| it.part(Kind::Zone)));
+        let again = self.writes_again_s.iter().flatten();
+        parts.extend(again.map(|it| Part::new(Subject::Pool, &[(FAILOVER, (*it).into())])));
+        Values(parts)
     }
 
     /// The number of violated invariants.
@@ -150,17 +224,17 @@ impl PoolRow {
 
 /// Samples of the size of the cluster, a list for each figure.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct Sizes {
+pub(crate) struct Sizes {
     /// Time of the run.
-    pub at_s: Vec<f64>,
+    pub(super) at_s: Vec<f64>,
     /// Members that live.
-    pub living: Vec<u64>,
+    pub(super) living: Vec<u64>,
     /// The fewest that a living member sees, itself included.
-    pub seen_least: Vec<u64>,
+    pub(super) seen_least: Vec<u64>,
     /// The number that the median member sees.
-    pub seen_median: Vec<u64>,
+    pub(super) seen_median: Vec<u64>,
     /// The most that one sees.
-    pub seen_most: Vec<u64>,
+    pub(super) seen_most: Vec<u64>,
 }
 
 impl Sizes {
@@ -179,54 +253,20 @@ impl Sizes {
 
 /// Verdict on one expectation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Verdict {
+pub(crate) struct Verdict {
     /// Whether it held.
-    pub held: bool,
+    pub(super) held: bool,
     /// When the needed share was reached, where there is such a moment.
-    pub at_s: Option<f64>,
+    pub(super) at_s: Option<f64>,
 }
 
 /// Verdict on one invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Invariant {
+pub(crate) struct Invariant {
     /// Its name.
-    pub name: String,
+    pub(super) name: String,
     /// `pass`, `fail` or `unknown`.
-    pub standing: String,
-}
-
-/// How one user event spread: times after sending until this share of the nodes had it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Event {
-    /// Its name.
-    pub name: String,
-    /// Half of the nodes.
-    pub t50: Option<f64>,
-    /// 95 %.
-    pub t95: Option<f64>,
-    /// 99 %.
-    pub t99: Option<f64>,
-    /// All.
-    pub t100: Option<f64>,
-    /// Datagrams per node while it spread.
-    pub packets_per_node: f64,
-}
-
-/// How one crash or leave was detected: times after it happened.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Gone {
-    /// The node that crashed or left.
-    pub node: String,
-    /// `crash` or `leave`.
-    pub kind: String,
-    /// First suspicion (crashes only).
-    pub first_suspicion: Option<f64>,
-    /// First observer that marked it.
-    pub first: Option<f64>,
-    /// Half of the observers.
-    pub t50: Option<f64>,
-    /// Every observer.
-    pub t100: Option<f64>,
+    pub(super) standing: String,
 }
 
 fn invariant(invariant: &uwasa_sim_engine::check::Invariant) -> Invariant {
@@ -236,32 +276,4 @@ fn invariant(invariant: &uwasa_sim_engine::check::Invariant) -> Invariant {
         Standing::Unknown => "unknown",
     };
     Invariant { name: invariant.name.to_owned(), standing: standing.into() }
-}
-
-fn event(event: &EventSpread) -> Event {
-    let until = |permille| reached(&event.delays, event.audience, permille).map(seconds);
-    Event {
-        name: event.name.clone(),
-        t50: until(500),
-        t95: until(950),
-        t99: until(990),
-        t100: until(1_000),
-        packets_per_node: event.packets_per_node,
-    }
-}
-
-fn query(it: &QueryName<'_>) -> QueryRow {
-    QueryRow { name: it.name.into(), acks: it.acks.percent(), responses: it.responses.percent() }
-}
-
-fn gone(gone: &Departure) -> Gone {
-    let until = |permille| reached(&gone.delays, gone.observers, permille).map(seconds);
-    Gone {
-        node: gone.node.clone(),
-        kind: gone.kind.to_owned(),
-        first_suspicion: gone.first_suspicion.map(seconds),
-        first: gone.delays.first().copied().map(seconds),
-        t50: until(500),
-        t100: until(1_000),
-    }
 }

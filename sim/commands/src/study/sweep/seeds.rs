@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_sim_base::csv;
-use uwasa_sim_engine::results::metric_table::Unit;
+use uwasa_sim_engine::results::statistic::Sample;
+use uwasa_sim_scenario::figures::{ANY, Kind, MORE, Name, Subject, Unit};
 use uwasa_sim_summary::Summary;
 
-use super::row::{PoolRow, RunRow};
-use super::series::{Collector, MEMBERS_SEEN, Series, is_more_better};
+use super::{Collector, Series};
 
 /// If the events or the queries of a run have more names than this, they share their columns under the name `*`.
 const NAMES_MAX: usize = 50;
@@ -15,17 +15,12 @@ const NAMES_MAX: usize = 50;
 pub(crate) fn seeds_csv(summary: &Summary<'_>) -> String {
     let (mut headings, mut columns) = (vec!["seed".to_owned()], BTreeMap::new());
     let mut lines = Vec::new();
-    for (index, result) in summary.root().results.iter().enumerate() {
-        let mut row = RunRow::of(summary.spec, summary.run(index));
-        row.datacenters
-            .iter_mut()
-            .map(|it| &mut it.pool)
-            .chain([&mut row.root])
-            .for_each(fold_names);
+    for (result, mut run) in summary.root().results.iter().zip(summary.samples()) {
+        fold_names(&mut run);
         let mut all = Collector::default();
-        all.add_run(&row);
+        all.add_run(&run);
         let mut cells = vec![result.seed.to_string()];
-        for series in all.series.iter().filter(|it| !it.name.key.starts_with(MEMBERS_SEEN)) {
+        for series in all.series.iter().filter(|it| it.name.metric.kind != Kind::Moment) {
             let column = *columns.entry(heading(series)).or_insert_with_key(|heading| {
                 headings.push(csv::text(heading));
                 headings.len() - 1
@@ -43,18 +38,22 @@ pub(crate) fn seeds_csv(summary: &Summary<'_>) -> String {
     file
 }
 
-fn fold_names(pool: &mut PoolRow) {
-    let events = Vec::from_iter(pool.events.iter_mut().map(|it| &mut it.name));
-    let queries = Vec::from_iter(pool.queries.iter_mut().map(|it| &mut it.name));
-    for names in [events, queries] {
+fn fold_names(run: &mut [(Name, Sample)]) {
+    for (kind, any) in
+        [(Kind::Event, Subject::Event(ANY.into())), (Kind::Query, Subject::Query(ANY.into()))]
+    {
+        let names =
+            Vec::from_iter(run.iter_mut().map(|it| &mut it.0).filter(|it| it.metric.kind == kind));
         let mut distinct = BTreeSet::new();
-        if names.iter().filter(|it| distinct.insert(it.as_str())).nth(NAMES_MAX).is_some() {
-            names.into_iter().for_each(|it| *it = "*".into());
+        if names.iter().filter(|it| distinct.insert(it.subject.words().1)).nth(NAMES_MAX).is_some()
+        {
+            names.into_iter().for_each(|it| it.subject = any.clone());
         }
     }
 }
 
-fn heading(Series { name, unit, .. }: &Series) -> String {
+fn heading(Series { name, .. }: &Series) -> String {
+    let unit = name.metric.unit;
     match unit {
         Unit::Count | Unit::Mean => name.to_string(),
         Unit::Share => format!("{name} (0 to 1)"),
@@ -67,9 +66,9 @@ fn heading(Series { name, unit, .. }: &Series) -> String {
 
 /// A seed has several samples of a figure if it has several crashes, for example.
 fn worst(series: &Series) -> String {
-    if series.unit == Unit::Seconds && series.samples.contains(&None) {
+    if series.name.metric.unit == Unit::Seconds && series.samples.contains(&None) {
         return "never".into();
     }
-    let worse = if is_more_better(&series.name.key) { f64::min } else { f64::max };
+    let worse = if series.name.metric.is(MORE) { f64::min } else { f64::max };
     series.samples.iter().flatten().copied().reduce(worse).map(csv::number).unwrap_or_default()
 }

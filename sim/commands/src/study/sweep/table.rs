@@ -2,12 +2,12 @@
 
 use uwasa_sim_base::csv;
 use uwasa_sim_engine::results::metric_table::{
-    BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FALSE_FAILURES, RECOVERY, Unit, walk,
+    self as table, BROKEN, BY_DEGRADED, BY_HEALTHY, BYTE_RATE, FAILOVER, FALSE_FAILURES, HELD,
+    Kind, LEVEL, Metric, Name, RECOVERY, Scope, Subject, UNRESOLVED, Unit, walk,
 };
 use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_engine::results::words::figure;
-use uwasa_sim_scenario::Measure;
 use uwasa_sim_summary::outcome::{LONGEST, WHOLE_AGAIN};
 
 use super::charts::Score;
@@ -18,7 +18,7 @@ use super::maps::{Drawing, Map};
 use super::overview::{MAIN_TIMES, Overview};
 use super::plan::Manifest;
 use super::row::Line;
-use super::series::{BROKEN, Collector, FAILOVER, HELD, Name, Scope, Series, Subject, UNRESOLVED};
+use super::{Collector, Figure, Series};
 
 const ROUTES_LEGEND: &str = "A route is `from.to.request`. Each cell is the median (maximum) over the seeds; times are in \
     seconds. `recovery`: from the end of a cut to the next answer; 0 if no request failed, `never` if no cut ended with one.";
@@ -91,9 +91,10 @@ impl<'a> Tables<'a> {
         let before = if point == self.point { String::new() } else { self.end_point() };
         (self.point, self.runs) = (point, self.runs + 1);
         self.score.add(&line.run.root);
-        self.goals.add(&line.run);
+        let samples = line.run.samples();
+        self.goals.add(&line.run, &samples);
         self.overview.warning = self.overview.warning.take().or_else(|| line.run.warning.clone());
-        self.samples.add_run(&line.run);
+        self.samples.add_run(&samples);
         before
     }
 
@@ -104,10 +105,10 @@ impl<'a> Tables<'a> {
         self.overview.add(std::mem::take(&mut self.goals), &all);
         self.maps.iter_mut().for_each(|it| it.add(&all));
         let own = Vec::from_iter(all.iter().filter(|it| it.name.scope != Scope::Wan));
-        for it in columns().filter(|it| MAIN_TIMES.contains(&it.key)) {
+        for it in columns().filter(|it| MAIN_TIMES.contains(&it.metric.key)) {
             let (name, times) =
-                (if it.key == RECOVERY.key { "converged" } else { it.head }, it.samples(&own));
-            self.score.times.extend(times.map(|(_, times)| (name, Quantiles::of(times))));
+                (if it.metric == RECOVERY { "converged" } else { it.head }, it.samples(&own));
+            self.score.times.extend(times.map(|times| (name, Quantiles::of(times))));
         }
         self.scores.push(std::mem::take(&mut self.score));
         self.runs = 0;
@@ -134,7 +135,11 @@ impl<'a> Tables<'a> {
                 Subject::Pool => (&mut self.pools, RUNS, self.runs.to_string()),
                 Subject::Zone(name) => (&mut self.zones, ZONE, name.clone()),
                 Subject::Route(name) => (&mut self.routes, ROUTE, name.clone()),
-                Subject::Event(_) | Subject::Query(_) | Subject::Crash | Subject::Leave => continue,
+                Subject::Event(_)
+                | Subject::Query(_)
+                | Subject::Crash
+                | Subject::Leave
+                | Subject::Moment(_) => continue,
             };
             done.push((scope, subject));
             let pool = match scope {
@@ -150,7 +155,7 @@ impl<'a> Tables<'a> {
                 cells.extend(columns().filter_map(|it| Some((it.head.into(), it.cell(&own)?))));
             } else {
                 let own = own.iter().filter(|it| it.name.subject == *subject);
-                cells.extend(own.map(|it| (it.name.key.clone(), client_cell(it))));
+                cells.extend(own.map(|it| (it.name.metric.key.into(), client_cell(it))));
             }
             rows.push(TableRow { point: self.point, cells });
         }
@@ -160,7 +165,8 @@ impl<'a> Tables<'a> {
     pub(super) fn markdown(&self) -> String {
         let note = "Times are in seconds: the median (90th percentile) over all events, crashes, leaves or lost leaders of all seeds; `never` if \
             that share was not reached. `held`: runs that met every expectation. `false positives`: verdicts that a live, \
-            reachable node had failed, summed over all runs.\n";
+            reachable node had failed. This and the other counts are summed over all runs, except that `deepest queue` and \
+            `failed members listed` are medians.\n";
         let beside = "`by healthy`, `by degraded`: false positive verdicts, by the state of the observer. `broken`: invariant \
             violations, summed over all runs.";
         let heads = ["datacenter", RUNS].into_iter().chain(columns().map(|it| it.head));
@@ -170,10 +176,10 @@ impl<'a> Tables<'a> {
             text += &format!("{beside}\n{WHOLE_AGAIN}\n");
         }
         if !self.zones.is_empty() {
-            let measures = Measure::ALL.iter().map(|it| it.key());
-            let heads = ["datacenter", ZONE].into_iter().chain(measures).chain([UNRESOLVED]);
+            let heads =
+                ["datacenter", ZONE].into_iter().chain(table::of_kind(Kind::Zone).map(|it| it.key));
             text += &format!(
-                "\n{}\n{LONGEST}, in seconds: median (worst) over the seeds. `{UNRESOLVED}`: figures that are lower bounds \
+                "\n{}\n{LONGEST}, in seconds: median (worst) over the seeds. `unresolved`: figures that are lower bounds \
                  because the outage did not end, summed over all runs. A latency is the 99th percentile of a run.\n",
                 self.table(&self.zones, heads.collect())
             );
@@ -194,7 +200,7 @@ impl<'a> Tables<'a> {
     /// The axes of the grid, and those of the columns `heads` that some row has.
     fn table(&self, rows: &[TableRow], mut heads: Vec<&str>) -> String {
         // A shard may have no units.
-        heads.retain(|head| [RUNS, HELD].contains(head) || has_column(rows, head));
+        heads.retain(|head| [RUNS, HELD.key].contains(head) || has_column(rows, head));
         let axes = self.manifest.grid.0.iter().map(|axis| axis.key.as_str());
         let mut table = vec![axes.chain(heads.clone()).map(str::to_owned).collect()];
         for TableRow { point, cells } in rows {
@@ -213,52 +219,57 @@ fn has_column(rows: &[TableRow], head: &str) -> bool {
 /// A column of the table of pools.
 struct Column {
     head: &'static str,
-    subject: fn(&Subject) -> bool,
-    key: &'static str,
+    subject: Subject,
+    metric: &'static Metric,
 }
 
 fn columns() -> impl Iterator<Item = Column> {
-    let pool = |head, key| Column { head, key, subject: |it| *it == Subject::Pool };
-    let event = |head, key| Column { head, key, subject: |it| matches!(it, Subject::Event(_)) };
-    let crash = |head, key| Column { head, key, subject: |it| *it == Subject::Crash };
+    let pool = |head, metric| Column { head, metric, subject: Subject::Pool };
+    let event = |head, metric| Column { head, metric, subject: Subject::Event(table::ANY.into()) };
+    let crash = |head, metric| Column { head, metric, subject: Subject::Crash };
     let layout = [
         pool("held", HELD),
+        pool("ended converged", table::ENDED_CONVERGED),
+        pool("ended with a leader", table::ENDED_WITH_LEADER),
         pool("leader failover", FAILOVER),
-        event("event t50", "t50"),
-        event("event t95", "t95"),
-        event("event t99", "t99"),
-        event("event t100", "t100"),
-        crash("crash first", "first"),
-        crash("crash t100", "t100"),
-        Column { head: "leave t100", key: "t100", subject: |it| *it == Subject::Leave },
-        pool("converged (p99, worst)", RECOVERY.key),
-        pool("false positives", FALSE_FAILURES.key),
-        pool("by healthy", BY_HEALTHY.key),
-        pool("by degraded", BY_DEGRADED.key),
-        pool("B/s per node", BYTE_RATE.key),
+        event("event t50", table::EVENT_T50),
+        event("event t95", table::EVENT_T95),
+        event("event t99", table::EVENT_T99),
+        event("event t100", table::EVENT_T100),
+        crash("crash first", table::KNOWN_FIRST),
+        crash("crash t100", table::KNOWN_T100),
+        Column { head: "leave t100", metric: table::KNOWN_T100, subject: Subject::Leave },
+        pool("converged (p99, worst)", RECOVERY),
+        pool("wrong verdicts", table::WRONG_VERDICTS),
+        pool("false positives", FALSE_FAILURES),
+        pool("by healthy", BY_HEALTHY),
+        pool("by degraded", BY_DEGRADED),
+        pool("B/s per node", BYTE_RATE),
         pool("broken", BROKEN),
     ];
-    layout.into_iter().chain(walk(&[]).into_iter().map(move |it| pool(it.label, it.key)))
+    layout.into_iter().chain(walk(&[]).into_iter().map(move |it| pool(it.label, it)))
 }
 
 impl Column {
     /// `None`: there is no such figure.
-    fn samples(&self, all: &[&Series]) -> Option<(Unit, Vec<Option<f64>>)> {
-        let own =
-            all.iter().filter(|it| it.name.key == self.key && (self.subject)(&it.name.subject));
-        Some((own.clone().next()?.unit, own.flat_map(|it| &it.samples).copied().collect()))
+    fn samples(&self, all: &[&Series]) -> Option<Vec<Option<f64>>> {
+        let own = all
+            .iter()
+            .filter(|it| it.name.metric == self.metric && self.subject.covers(&it.name.subject));
+        own.clone().next().map(|_| own.flat_map(|it| &it.samples).copied().collect())
     }
 
     /// The sum of a count, the median and the tail of a time, or else the median.
     fn cell(&self, all: &[&Series]) -> Option<String> {
-        let (unit, samples) = self.samples(all)?;
+        let (unit, samples) = (self.metric.unit, self.samples(all)?);
         let it = Quantiles::of(samples.clone());
         let [median, p90, p99, max] =
             [it.median, it.p90, it.p99, it.max].map(|it| figure(it, unit.decimals(), ""));
         let lacks = Statistic::from(it.clone()).lacks("cases");
         Some(match unit {
+            Unit::Count if self.metric.is(LEVEL) => median,
             Unit::Count => format!("{:.0}", samples.iter().flatten().sum::<f64>()),
-            Unit::Seconds if self.key == RECOVERY.key => format!("{median} ({p99}, {max}){lacks}"),
+            Unit::Seconds if self.metric == RECOVERY => format!("{median} ({p99}, {max}){lacks}"),
             Unit::Seconds | Unit::Duration | Unit::Latency => format!("{median} ({p90}){lacks}"),
             _ if it.median.is_none() => "-".into(),
             Unit::Mean | Unit::Share | Unit::Percent | Unit::PerSecond | Unit::BytesPerSecond => {
@@ -269,13 +280,16 @@ impl Column {
 }
 
 /// A cell of a zone or a route.
-fn client_cell(Series { name, unit, samples, .. }: &Series) -> String {
-    if name.key == UNRESOLVED {
-        return format!("{:.0}", samples.iter().flatten().sum::<f64>());
+fn client_cell(series: &Series) -> String {
+    if series.name.metric == UNRESOLVED {
+        return format!("{:.0}", series.samples.iter().flatten().sum::<f64>());
     }
-    let it = Quantiles::of(samples.iter().copied());
-    let worst = if name.key == Measure::FewestInstances.key() { it.min } else { it.max };
-    let [median, worst] = [it.median, worst].map(|it| figure(it, unit.decimals(), ""));
+    let it = Figure::of(series);
+    // The legend of the routes promises the maximum.
+    let worst =
+        if it.name.metric.kind == Kind::Route { it.quantiles.max } else { it.worst_value() };
+    let [median, worst] =
+        [it.quantiles.median, worst].map(|value| figure(value, it.unit.decimals(), ""));
     format!("{median} ({worst})")
 }
 

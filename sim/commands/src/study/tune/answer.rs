@@ -4,6 +4,7 @@ use serde::Serialize;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::counted;
 use uwasa_sim_engine::results::metric_table::FALSE_FAILED;
+use uwasa_sim_summary::Ending;
 
 use super::Question;
 use super::agent::Configuration;
@@ -55,6 +56,11 @@ impl Tuning<'_> {
     /// The runs by which the best candidate is judged: those of its confirmation, if it has had one.
     pub(super) fn evidence(&self) -> &Seen {
         self.best().confirmation.as_ref().unwrap_or(&self.best().seen)
+    }
+
+    /// The state in which the runs of the best candidate ended.
+    pub(crate) fn ending(&self) -> &Ending {
+        &self.evidence().goals.1
     }
 
     fn confirmed(&self) -> usize {

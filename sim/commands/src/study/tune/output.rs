@@ -77,12 +77,13 @@ fn document(tuning: &Tuning<'_>) -> Json {
     let candidate = |it: &Candidate| {
         let changes = question.space.changes(&it.choice);
         let changes = Map::from_iter(changes.map(|(knob, value)| (knob.key.clone(), value.into())));
-        let goals = it.confirmation.as_ref().unwrap_or(&it.seen).goals.0.iter();
+        let goals = &it.confirmation.as_ref().unwrap_or(&it.seen).goals;
         json!({
             "changes": changes,
             "runs": it.seen.seeds.len(),
             "confirmation_seeds": it.confirmation.as_ref().map(|it| &it.seeds),
-            "goals": Json::from_iter(goals.map(Goal::json)),
+            "ended": goals.1,
+            "goals": Json::from_iter(goals.0.iter().map(Goal::json)),
         })
     };
     let words = |goals: Vec<&Goal>| Json::from_iter(goals.iter().map(|it| it.words.as_str()));

@@ -1,7 +1,7 @@
 //! `report.html` of a search. Its first screen says whether the goals can be met, with which configuration, and at what price.
 
 use uwasa_sim_base::counted;
-use uwasa_sim_report::{Page, ReportError, Rerun};
+use uwasa_sim_report::{Page, ReportError, Rerun, ending};
 
 use super::answer::{Standing, Tuning};
 use crate::study::sweep::plots::{Chart, STYLE};
@@ -17,6 +17,7 @@ pub(super) fn page(tuning: &Tuning<'_>, rerun: &Rerun) -> Result<String, ReportE
         &tuning.verdict(),
     );
     page.raw("</p>\n");
+    ending(&mut page, tuning.ending());
     for warning in [tuning.conflict_words(), tuning.warnings()].concat() {
         page.element("p class=\"warning miss\"", &warning);
     }

@@ -54,7 +54,7 @@ impl Tuning<'_> {
         let [before, after] = sides.map(|it| Figure::all(&it.figures.series));
         let mut names =
             varying(&[(&sides[0].goals, &before), (&sides[1].goals, &after)], EFFECTS_MAX);
-        let traffic = after.iter().map(|it| &it.name).find(|it| it.key == BYTE_RATE.key);
+        let traffic = after.iter().map(|it| &it.name).find(|it| it.metric == BYTE_RATE);
         names.extend(traffic.filter(|it| !names.contains(it)).cloned());
         let effect = |name: Name| {
             let (before, after) = (Figure::find(&before, &name)?, Figure::find(&after, &name)?);

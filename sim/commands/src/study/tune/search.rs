@@ -15,7 +15,7 @@ use uwasa_sim_summary::outcome::misses_allowed;
 
 use super::Question;
 use super::knobs::{Choice, Space};
-use crate::study::sweep::{Collector, Goal, Goals, Kind, RunRow};
+use crate::study::sweep::{Collector, Goal, Goals, Kind, RunRow, is_answered};
 
 /// The seeds that a candidate must pass before its confirmation.
 const SCREENED: usize = 16;
@@ -61,7 +61,7 @@ impl Seen {
     /// The sum of a count over all runs and pools.
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a count")]
     pub(super) fn total(&self, metric: &Metric) -> usize {
-        let series = self.figures.series.iter().filter(|it| it.name.key == metric.key);
+        let series = self.figures.series.iter().filter(|it| it.name.metric == metric);
         series.flat_map(|it| &it.samples).flatten().sum::<f64>() as usize
     }
 }
@@ -238,7 +238,7 @@ impl Search<'_> {
         let first = self.seeds.len().min(SHOWN).min(self.limit.div_ceil(4));
         let units = Vec::from_iter(self.seeds[..first].iter().map(|seed| (0, *seed)));
         let rows = self.simulate(&units)?;
-        self.wants_answers = rows.iter().any(|it| it.2.is_answered() != Some(false));
+        self.wants_answers = rows.iter().any(|it| is_answered(&it.2.samples()) != Some(false));
         let mut hardness = Vec::new();
         for (_, seed, row) in &rows {
             let mut alone = Seen::default();
@@ -464,11 +464,12 @@ impl Search<'_> {
 }
 
 fn note(seen: &mut Seen, seed: u64, row: &RunRow, wants_answers: bool) {
-    seen.goals.add(row);
+    let samples = row.samples();
+    seen.goals.add(row, &samples);
     seen.goals.0.retain(|it| wants_answers || it.kind != Kind::Answers);
-    seen.figures.add_paired(row);
+    seen.figures.add_run(&samples);
     seen.seeds.push(seed);
-    seen.unanswered += usize::from(row.is_answered() == Some(false));
+    seen.unanswered += usize::from(is_answered(&samples) == Some(false));
 }
 
 /// Of ranked candidates, those that meet a goal, or a combination of goals, which no better one meets.

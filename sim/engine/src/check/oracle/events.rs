@@ -297,6 +297,20 @@ impl Events {
         self.twins.iter().map(|&(a, b)| (&self.sent[a as usize], &self.sent[b as usize]))
     }
 
+    /// See [`Membership::last_progress`](super::measurements::Membership::last_progress).
+    pub(super) fn last_progress(&self) -> Vec<Option<Nanos>> {
+        let of = |(index, sent): (u32, &Sent)| {
+            let reach = sent.held.as_ref().map_or(&sent.reach, |it| &it.received);
+            let is_live = |node| reach.steady().contains(node);
+            if is_live(sent.from) && self.delayed.contains(&(sent.from, index)) {
+                return Some(Nanos::MAX);
+            }
+            let (delay, _) = reach.times().iter().rfind(|it| is_live(it.1))?;
+            Some(sent.sent_at + delay)
+        };
+        (0..).zip(&self.sent).map(of).collect()
+    }
+
     /// The measurements, for the result.
     #[must_use]
     pub fn spreads(&self, name_of: impl Fn(NodeIndex) -> String) -> Vec<EventSpread> {

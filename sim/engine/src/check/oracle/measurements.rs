@@ -36,6 +36,8 @@ pub struct Membership {
     pub senders: Vec<Option<NodeIndex>>,
     /// For each event, whether only a cut kept it from the nodes that lacked it at the end. Empty without cuts.
     pub held_back: Vec<bool>,
+    /// For each event, when it last reached a node; `None`: no live node has it, or is about to send it.
+    pub last_progress: Vec<Option<Nanos>>,
     /// Verdicts against a live member that was reachable again, after a last ping or ack that a cut had dropped. They are no
     /// false positives.
     pub late_verdicts: u64,
@@ -249,6 +251,13 @@ pub struct ConvergencePoint {
     pub share: f64,
     /// Nodes that live.
     pub live: u64,
+}
+
+impl ConvergencePoint {
+    /// How many running members the average list lacks.
+    pub fn unlisted(&self) -> f64 {
+        (1.0 - self.share) * self.live.saturating_sub(1) as f64
+    }
 }
 
 /// A node declared dead although up and reachable.

@@ -18,6 +18,7 @@ impl Oracle {
             senders: self.events.sent().iter().map(sender).collect(),
             reachable: self.events.sent().iter().map(reachable).collect(),
             held_back: std::mem::take(&mut self.held_back.events),
+            last_progress: self.events.last_progress(),
             late_verdicts: self.late_verdicts.count,
             paused_verdicts: std::mem::take(&mut self.paused_verdicts),
             accused: self.accusations.accused(),

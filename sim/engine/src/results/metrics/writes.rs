@@ -17,6 +17,9 @@ pub struct Writes {
     pub unanswered: u64,
     /// Terms that had a leader.
     pub leaders: u64,
+    /// How long no leader had a quorum, and whether one has at the end.
+    pub without_leader: Nanos,
+    pub has_leader: bool,
     /// After each loss of a leader, how long it took until a write was acknowledged again. `None`: until the end of the run
     /// none was.
     pub again: Vec<Option<Nanos>>,
