@@ -150,10 +150,18 @@ fn stored_files_of_every_version_are_read() {
 fn stored_sweeps_are_merged_without_a_change() {
     // The second has a split and a query, whose figures were added to format 1. The third adds expectations and an
     // outage without an end. The fourth adds a lower limit, a figure that was never reached, and a warning. The fifth
-    // adds the command that repeats the sweep. The sixth is as release 0.2.0 writes it.
-    ["sweep-1", "sweep-0.1.6", "sweep-0.1.7", "sweep-limits", "sweep-rerun", "sweep-0.2.0"]
-        .into_iter()
-        .for_each(merges_without_a_change);
+    // adds the command that repeats the sweep. The sixth is as release 0.2.0 writes it. The seventh adds the end state.
+    [
+        "sweep-1",
+        "sweep-0.1.6",
+        "sweep-0.1.7",
+        "sweep-limits",
+        "sweep-rerun",
+        "sweep-0.2.0",
+        "sweep-0.3.0",
+    ]
+    .into_iter()
+    .for_each(merges_without_a_change);
 }
 
 fn merges_without_a_change(sweep: &str) {

@@ -18,6 +18,8 @@ mod datacenters;
 mod determinism;
 mod discovery;
 mod doctor;
+mod endings;
+mod figure_table;
 mod figures;
 mod files;
 mod flight;

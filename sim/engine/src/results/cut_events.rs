@@ -50,19 +50,25 @@ pub enum Fate {
 /// One for each event of a run, in order of sending.
 pub fn fates(pool: &Scenario, run: &SeedResult) -> Vec<Fate> {
     let (config, it) = (&pool.config, &run.membership);
-    // Gossip stops at its limit of transmissions. A node that it has missed gets the event with its next push/pull.
-    let rounds = transmit_limit(config.retransmit_mult, pool.members_len());
-    let patience = f64::from(rounds) * config.gossip_interval.as_secs_f64()
-        + push_pull_period(config.push_pull_interval.as_secs_f64(), count(pool.members().len()));
+    // Gossip stops at its limit of transmissions. The probe interval allows for the latency, which is below it in a working cluster.
+    let rounds = f64::from(transmit_limit(config.retransmit_mult, pool.members_len()));
+    let gossip =
+        rounds * config.gossip_interval.as_secs_f64() + config.probe_interval.as_secs_f64();
+    let push_pull =
+        push_pull_period(config.push_pull_interval.as_secs_f64(), count(pool.members().len()));
     let repairs = it.splits.iter().flat_map(|it| it.cuts.iter().skip(1).step_by(2));
     let repair = repairs.copied().filter(|at| *at < pool.duration).max();
     let fate = |(index, event): (usize, &EventSpread)| {
         let received = event.coalescing.as_ref().and_then(|it| it.received.as_ref());
+        let is_cut_off = it.held_back.get(index) == Some(&true);
+        // A node that gossip has missed gets the event with its next push/pull, if it is in touch with the others.
+        let patience = if run.scalars.ends_exact { gossip + push_pull } else { gossip };
         let is_recent = |at: &Nanos| {
-            seconds(pool.duration.saturating_sub(repair.unwrap_or(0).max(*at))) < patience
+            !is_cut_off
+                && seconds(pool.duration.saturating_sub(repair.unwrap_or(0).max(*at))) < patience
         };
         // An event that did not cross while the network was whole is not held back, whichever cut comes later.
-        if it.held_back.get(index) == Some(&true) && repair.is_none_or(|at| at < event.sent_at) {
+        if is_cut_off && repair.is_none_or(|at| at < event.sent_at) {
             Fate::HeldBack
         } else if reached(received.unwrap_or(&event.delays), event.audience, 1_000).is_some() {
             Fate::Arrived
