@@ -19,34 +19,35 @@ use crate::program::{folder, sim, text};
 const GOSSIP: &str = "
 nodes = 8
 regions = ['a', 'b']
-duration = '100s'
+duration = '150s'
 start = { kind = 'cold', join = ['host1'] }
 config = { user_coalesce_period = '3s', user_quiescent_period = '1s' }
 work = [
   { at = '5s', event = 'e', coalesce = true },
   { at = '6s', query = 'q', ack = true },
   { at = '20s', event = 'cut', from = 'host1' },
-  { at = '70s', leave = 'host7' },
+  { at = '125s', leave = 'host7' },
 ]
-fault = [{ at = '10s', for = '40s', partition = 'host2' }, { at = '75s', crash = 'host8' }]";
+fault = [{ at = '10s', for = '80s', partition = 'host2' }, { at = '130s', crash = 'host8' }]";
 
 const SERVERS: &str = "
 nodes = 5
 servers = 3
 duration = '30s'
 service = [{ name = 'web' }]
+wan.fault = [{ at = '5s', for = '4s', partition = 'us' }]
 [[datacenter]]
 name = 'eu'
 fault = [{ at = '12s', crash = 'leader' }]
 work = [
-  { at = '0s', put = 'k' },
-  { at = '0s', read = 'k' },
+  { at = '0s', put = 'k', every = '200ms' },
+  { at = '0s', read = 'k', every = '200ms' },
   { at = '0s', watch = 'k' },
   { at = '0s', lock = 'l' },
   { at = '0s', dns = 'web' },
   { at = '0s', health = 'web' },
   { at = '0s', watch_service = 'web' },
-  { at = '5s', put = 'r', datacenter = 'us' },
+  { at = '4s', put = 'r', datacenter = 'us' },
 ]
 [[datacenter]]
 name = 'us'
