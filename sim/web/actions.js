@@ -27,7 +27,7 @@ function act(editsAt) {
 
 /**
  * @param {"fault" | "work"} list
- * @param {Record<string, unknown>} keys Strings, and lists of them.
+ * @param {Record<string, unknown>} keys Strings, numbers, and lists of them.
  */
 function add(list, keys) {
   act(at => {
@@ -57,7 +57,10 @@ export function partition(isOnFirstSide) {
     while (allowsRanges && last + 1 < members && isOnFirstSide(last + 1) === isOnFirstSide(first)) last++;
     sides[isOnFirstSide(first) ? 0 : 1].push(first === last ? names[first] : `${names[first]}..${names[last]}`);
   }
-  if (sides.every(side => side.length)) add("fault", { partition: sides });
+  if (!sides.every(side => side.length)) return;
+  // One host or one range stands against all others, whatever their number. Hosts that claim a name must be listed.
+  const single = names.length === members ? sides.find(side => side.length === 1 && !side[0].endsWith(`..${names.at(-1)}`)) : undefined;
+  add("fault", { partition: single?.[0] ?? sides });
 }
 
 /**
@@ -65,7 +68,7 @@ export function partition(isOnFirstSide) {
  * @param {Frame} frame
  */
 function actions(frame) {
-  const { names, isWan } = currentPool();
+  const { names, members, isWan } = currentPool();
   const [name, power] = [names[state.selected], frame.power[state.selected]];
   const isRunning = !isWan && power !== POWER.down;
   const event = `event-${state.tape.events.length + 1}`;
@@ -76,7 +79,7 @@ function actions(frame) {
     isolate: names.length > 1 && (() => partition(node => node === state.selected)),
     explain,
     event: !isWan && frame.running > 0 && (() => add("work", { event, ...(isRunning && power !== POWER.paused && { from: name }) })),
-    split: names.length > 1 && (() => partition(node => node < names.length / 2)),
+    split: names.length > 1 && (() => (names.length === members ? add("fault", { partition: [0.5, 0.5] }) : partition(node => node < names.length / 2))),
     heal: frame.cuts[0] > 0 && (() => end(["partition", "cut"])),
     undo: state.undo.length > 0 && (() => request(undo)),
   };

@@ -2,12 +2,18 @@
 
 /** @type {Worker | undefined} */
 let worker;
+/** The milliseconds that the last request spent on its way to the server and back. */
+export const lastRequest = { travel: 0 };
 
 /** @param {string} body */
 async function askServer(body) {
+  const began = performance.now();
   const response = await fetch("engine", { method: "POST", body }).catch(() => {
     throw new Error("The server does not answer: start `sim play` again.");
   });
+  const elapsed = performance.now() - began;
+  const work = Number(response.headers.get("server-timing")?.match(/engine;dur=([\d.]+)/)?.[1] ?? elapsed);
+  lastRequest.travel = Math.max(0, elapsed - work);
   if (!response.ok) throw new Error(await response.text());
   return response.text();
 }

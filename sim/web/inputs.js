@@ -32,7 +32,10 @@ const INPUTS = {
     stops: [0, 1, 2, 5, 10, 15, 20, 25, 30, 40, 50, 75, 100],
     step: "any",
     read: pool => pool.lossPpm / 1e4,
-    write: value => set("network.loss", Number((value / 100).toFixed(6))),
+    write(value) {
+      if (value > 100) throw new Error(`A packet loss of ${value} % is impossible: enter 0 to 100 %.`);
+      return set("network.loss", Number((value / 100).toFixed(6)));
+    },
   },
   latency: {
     label: "Latency, ms",
@@ -80,10 +83,15 @@ function change(id, value) {
   waiting.set(id, value);
 }
 
-function applyWaiting() {
-  const edits = [...waiting].map(([id, value]) => INPUTS[id].write(Number(value), currentPool(), value));
+async function applyWaiting() {
+  const changes = [...waiting];
   waiting.clear();
-  return open(state.scenario.text, { edits }).finally(drawInputs);
+  try {
+    const edits = changes.map(([id, value]) => INPUTS[id].write(Number(value), currentPool(), value));
+    await open(state.scenario.text, { edits, time: state.time });
+  } finally {
+    drawInputs();
+  }
 }
 
 export function drawInputs() {

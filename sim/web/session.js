@@ -2,11 +2,15 @@
 
 /** @import {Edit, News, Result, Scenario} from "./types.js" */
 import { seconds } from "./dom.js";
-import { ask } from "./engine.js";
+import { ask, lastRequest } from "./engine.js";
 import { toFragment } from "./link.js";
 import { Tape } from "./tape.js";
 
 const SLICE_MS = 30;
+/** On a slow link a slice takes this many round trips, so that the engine does not mostly wait. */
+const SLICE_TRIPS = 4;
+/** A slice grows at most this many times for a slow link, or Stop would take too long. */
+const STRETCH_MAX = 10;
 const STEPS = { min: 250, first: 4_000, max: 20_000 };
 /** Up to this size the plot is quick, and goes before the run. */
 const QUICK_PLOT_NODES = 200;
@@ -97,8 +101,10 @@ async function slice(turn) {
   const isPlot = !state.plot.isDone && (state.plot.nodes <= QUICK_PLOT_NODES || state.result || turn % 2);
   const [job, began] = [isInquiring() ? inquiry : isPlot ? plot : run, performance.now()];
   await (job === inquiry ? advanceInquiry() : isPlot ? advancePlot() : advanceRun(run.steps));
-  const fitting = job.steps * Math.min(2, SLICE_MS / (performance.now() - began));
-  job.steps = Math.round(Math.min(STEPS.max, Math.max(STEPS.min, fitting)));
+  const work = Math.max(0.1, performance.now() - began - lastRequest.travel);
+  const stretch = Math.min(STRETCH_MAX, Math.max(1, (SLICE_TRIPS * lastRequest.travel) / SLICE_MS));
+  const fitting = job.steps * Math.min(2 * stretch, (stretch * SLICE_MS) / work);
+  job.steps = Math.round(Math.min(stretch * STEPS.max, Math.max(STEPS.min, fitting)));
 }
 
 /** @type {typeof ask} */

@@ -20,7 +20,8 @@ mod text;
 
 pub use nodes::{NodeIndex, NodeSet};
 pub use number::{
-    Nanos, PPM, count, last_micro, micros_text, nanos_text, quota, seconds, short_seconds,
+    Nanos, PPM, count, delay_text, last_micro, limit_text, micros_text, nanos_text, quota, seconds,
+    short_seconds,
 };
 pub use prefetch::{prefetch, prefetch_span};
 pub use quantile::{quantile, quantile_among, reached, sorted};

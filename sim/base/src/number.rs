@@ -41,7 +41,40 @@ pub fn nanos_text(nanos: Nanos) -> String {
     micros_text(nanos / 1_000)
 }
 
+const MILLISECOND: Nanos = 1_000_000;
+
+/// A time that the user has written, without rounding: `2 s`, `0.25 s` or `0.5 ms`.
+pub fn limit_text(nanos: Nanos) -> String {
+    if nanos.is_multiple_of(MILLISECOND) || nanos >= 1_000 * MILLISECOND {
+        format!("{} s", crate::trimmed(seconds(nanos), 9))
+    } else {
+        format!("{} ms", crate::trimmed(1e3 * seconds(nanos), 6))
+    }
+}
+
+/// A delay that is compared with `limit`. It is [`nanos_text`], unless whole milliseconds would hide the delay or the limit.
+pub fn delay_text(nanos: Nanos, limit: Nanos) -> String {
+    if (1..MILLISECOND).contains(&nanos) || !limit.is_multiple_of(MILLISECOND) {
+        format!("{} ms", crate::trimmed(1e3 * seconds(nanos), 3))
+    } else {
+        nanos_text(nanos)
+    }
+}
+
 /// Seconds with at most three decimals and no trailing zeros.
 pub fn short_seconds(nanos: Nanos) -> String {
     crate::trimmed(seconds(nanos), 3)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_of_a_millisecond_are_not_rounded_away() {
+        let limits = [500_000, 1_500_000, 250_000_000, 2_000_000_000].map(limit_text);
+        assert_eq!(limits, ["0.5 ms", "1.5 ms", "0.25 s", "2 s"]);
+        let delays = [(412_300, MILLISECOND), (1_200_000, 1_500_000), (1_200_000, 2 * MILLISECOND)];
+        assert_eq!(delays.map(|it| delay_text(it.0, it.1)), ["0.412 ms", "1.2 ms", "0.001 s"]);
+    }
 }

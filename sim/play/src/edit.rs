@@ -4,7 +4,7 @@ use serde_json::Value as Json;
 use toml_edit::{Array, ArrayOfTables, DocumentMut, InlineTable, Item, Key, TableLike, Value};
 use uwasa_sim_scenario::parse_duration;
 
-use super::{list, string};
+use super::{list, sides, string};
 
 const PATH_MAX: usize = 8;
 
@@ -18,6 +18,9 @@ pub(super) fn apply(text: &str, edits: &[Json]) -> Result<String, String> {
         let misfit = || format!("the scenario has no place for {}: edit its text", edit["path"]);
         let (last, parents) = list(edit, "path").split_last().ok_or_else(misfit)?;
         let key = last.as_str().filter(|_| parents.len() < PATH_MAX).ok_or_else(misfit)?;
+        let pool =
+            parents.get(1).and_then(Json::as_u64).and_then(|it| it.try_into().ok()).unwrap_or(0);
+        let before = (key == "nodes").then(|| sides::members(&document, pool)).flatten();
         let parent = parents.iter().try_fold(document.as_item_mut(), child).ok_or_else(misfit)?;
         let value = |key| {
             string(edit, key)?.parse::<Value>().map_err(|it| format!("{last}: {}", it.message()))
@@ -30,6 +33,13 @@ pub(super) fn apply(text: &str, edits: &[Json]) -> Result<String, String> {
             end(parent, key, list(edit, "end"), string(edit, "at")?)
         };
         done.ok_or_else(misfit)?;
+        if let Some(before) = before
+            && let Some(after) = sides::members(&document, pool)
+            && let Some(parent) = parents.iter().try_fold(document.as_item_mut(), child)
+            && let Some(faults) = parent.as_table_like_mut().and_then(|it| it.get_mut("fault"))
+        {
+            sides::follow(faults, &before, &after);
+        }
     }
     Ok(document.to_string())
 }

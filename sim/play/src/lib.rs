@@ -17,6 +17,7 @@ mod live;
 mod plot;
 #[cfg(not(target_arch = "wasm32"))]
 pub mod server;
+mod sides;
 mod tape;
 
 use serde_json::{Value, json};
@@ -35,7 +36,7 @@ const FILE: &str = "scenario.toml";
 const JOBS_MAX: usize = 16;
 /// The pairs of nodes in all jobs together: memory grows with them.
 const PAIRS_MAX: usize = 3 * limits::NODES_MAX * limits::NODES_MAX;
-const SLICE_STEPS_MAX: u64 = 50_000;
+const SLICE_STEPS_MAX: u64 = 200_000;
 
 type Unfinished<'a> = Option<Simulation<'a>>;
 

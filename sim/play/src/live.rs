@@ -8,6 +8,8 @@ use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::{Nanos, Spec};
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::{ExpectOutcome, Miss, Timing};
 
 use super::inquiry::Question;
 use super::tape::SharedTape;
@@ -59,7 +61,7 @@ impl Live {
         }
         limits::check_progress(self.steps, self.tapes.iter().map(|it| it.lock().records).sum())?;
         self.steps += budget;
-        self.running.with_dependent_mut(|_, unfinished| {
+        self.running.with_dependent_mut(|spec, unfinished| {
             let Some(simulation) = unfinished else { return };
             while let Some(at) = self.samples.pop_if(|at| simulation.run_within(*at, &mut budget)) {
                 for (tape, world) in self.tapes.iter().zip(simulation.worlds()) {
@@ -68,7 +70,7 @@ impl Live {
                 self.horizon = Some(at);
             }
             if let Some(simulation) = unfinished.take_if(|_| self.samples.is_empty()) {
-                self.result = verdict(&simulation.finish());
+                self.result = verdict(spec, simulation.finish());
             }
         });
         Ok(())
@@ -111,8 +113,9 @@ impl Live {
     }
 }
 
-fn verdict(run: &Run) -> Value {
-    let result = &run.root();
+fn verdict(spec: &Spec, run: Run) -> Value {
+    let summary = Summary::new(spec, vec![run], &Timing::default());
+    let result = &summary.root().results[0];
     let mut problems = Vec::new();
     for invariant in &result.invariants {
         if let Some(first) = &invariant.first {
@@ -120,8 +123,15 @@ fn verdict(run: &Run) -> Value {
             problems.push(format!("Invariant {name} violated at {at}: {}", first.text));
         }
     }
-    for verdict in result.verdicts.iter().filter(|it| !it.held) {
-        problems.push(format!("Expectation missed: {}", verdict.measured));
+    for pool in &summary.datacenters {
+        let place =
+            spec.wan.as_ref().map_or(String::new(), |_| format!(" in {}", pool.scenario.name));
+        for ExpectOutcome { expected, misses, .. } in &pool.outcome.expects {
+            let words = |it: &Miss| {
+                format!("Expectation missed{place}: {expected}. Measured: {}.", it.measured)
+            };
+            problems.extend(misses.iter().map(words));
+        }
     }
     json!({ "hash": format!("{:016x}", result.trace_hash), "problems": problems })
 }

@@ -6,7 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::mpsc::{self, Receiver, Sender};
 
-use oxhttp::model::{Body, Method, Request, Response};
+use oxhttp::model::{Body, HeaderName, Method, Request, Response};
 use uwasa_sim_scenario::Library;
 
 use super::Player;
@@ -25,6 +25,7 @@ const POLICY: &str = "default-src 'self'; frame-ancestors 'none'";
 const CONNECTIONS_MAX: usize = 128;
 /// Longer than browsers keep an idle connection, so it frees only leaked ones.
 const IDLE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(600);
+const TIMING: HeaderName = HeaderName::from_static("server-timing");
 const TEXT: &str = "text/plain";
 
 /// A request for the engine, and where its answer goes.
@@ -99,8 +100,15 @@ fn call(body: &mut Body, engine: &Sender<Call>) -> Response<Body> {
         Err(error) => return response(400, TEXT, error.to_string().into()),
     }
     let (reply, answer) = mpsc::channel();
+    let began = std::time::Instant::now();
     match engine.send((request, reply)).ok().and_then(|()| answer.recv().ok()) {
-        Some(answer) => response(200, "application/json", answer.into()),
+        Some(answer) => {
+            let mut response = response(200, "application/json", answer.into());
+            // The page sizes its slices by this time, because a slow link must not shrink them.
+            let timing = format!("engine;dur={:.3}", 1e3 * began.elapsed().as_secs_f64());
+            response.headers_mut().extend(timing.parse().ok().map(|it| (TIMING, it)));
+            response
+        }
         None => response(500, TEXT, "the engine has failed: see the output of `sim play`".into()),
     }
 }

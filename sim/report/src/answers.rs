@@ -242,7 +242,21 @@ fn events(pool: &PoolSummary<'_>) -> Vec<Answer> {
 }
 
 fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
-    let all = || pool.results.iter().flat_map(|result| &result.departures);
+    // Nobody should declare a node failed once it is back, so such a crash has no time to detect it.
+    let returns = Returns::new(pool);
+    let all = || {
+        pool.results
+            .iter()
+            .flat_map(|run| run.departures.iter().filter(|it| !returns.is_back_first(run, it)))
+    };
+    if all().next().is_none() {
+        let count = grouped(pool.results.iter().map(|it| it.departures.len() as u64).sum());
+        let label = "crashes or leaves ended with a restart before every node had noticed";
+        return vec![
+            Answer::new(&format!("{count} of {count}"), label, String::new()),
+            wrong_verdicts(pool),
+        ];
+    }
     // Crashes matter more than leaves.
     let kind = if all().any(|it| it.kind == "crash") { "crash" } else { "leave" };
     let of_kind = || all().filter(|it| it.kind == kind);

@@ -13,7 +13,7 @@ use super::canvas::Color;
 use super::chart::{BLUE, Band, Chart, Curve, GREEN, Mark, ORANGE, PURPLE, Stroke, VERMILLION};
 use super::facts::Facts;
 use super::stats::{Fan, coverage, fans, staircase};
-use super::{coordinates, departures, missing, queries, timeline};
+use super::{coordinates, departures, missing, plot, queries, timeline};
 
 /// Points per curve: more cannot be seen on 1,200 pixels.
 pub(super) const POINTS: u32 = 400;
@@ -145,10 +145,7 @@ fn one_event(
         }),
         curves,
         bands,
-        marks: vec![
-            Mark { label: "100 % in 2 s".into(), at: (2.0, 100.0) },
-            Mark { label: "95 % in 1 s".into(), at: (1.0, 95.0) },
-        ],
+        marks: plot::claim().map(|(label, at)| Mark { label, at }).into(),
         ..Chart::default()
     };
     Figure {

@@ -164,7 +164,7 @@ pub fn write(
         }
     });
     page.fold("Evidence", "for each of these members", members.len() <= 3, |page| {
-        members.iter().for_each(|it| page.element("pre", &it.text()));
+        members.iter().for_each(|it| page.element("pre class=\"evidence\"", &it.text()));
     });
     if !listed.is_empty() {
         page.fold("Listed", "checkpoints, received messages and failures", false, |page| {

@@ -101,18 +101,26 @@ fn rows(seed: RecordedSeed<'_>, mut bars: Vec<(u32, Bar)>) -> Vec<Lane> {
 }
 
 /// Beginnings and ends, each with the same room, so that what is short can be read beside what is long.
-struct Steps(Vec<u64>);
+///
+/// A server answers a stale read in no time. The end of such an operation is a step of its own, marked `true`, or its bar
+/// would have no width.
+struct Steps(Vec<(u64, bool)>);
 
 impl Steps {
     fn of<'a>(operations: impl Iterator<Item = &'a Operation>) -> Self {
-        let mut all: Vec<u64> = operations.flat_map(|it| [it.began, it.ended]).collect();
+        let mut all = Vec::from_iter(operations.flat_map(Self::ends));
         all.order();
         all.dedup();
         Self(all)
     }
 
-    fn place(&self, at: u64) -> f64 {
-        count(self.0.partition_point(|step| *step < at))
+    const fn ends(it: &Operation) -> [(u64, bool); 2] {
+        [(it.began, false), (it.ended, it.began == it.ended)]
+    }
+
+    /// Where the bar of an operation begins and ends.
+    fn places(&self, it: &Operation) -> (f64, f64) {
+        Self::ends(it).map(|end| count(self.0.partition_point(|step| *step < end))).into()
     }
 
     fn axis(&self) -> Axis {
@@ -122,7 +130,8 @@ impl Steps {
 
     fn ticks(&self) -> Vec<(f64, String)> {
         let every = self.0.len().div_ceil(TICKS).max(1);
-        let named = || self.0.iter().enumerate().step_by(every);
+        let times = || self.0.iter().enumerate().filter(|(_, it)| !it.1);
+        let named = || times().map(|(index, (at, _))| (index, at)).step_by(every);
         // As many digits as tell them apart.
         let texts = |digits: usize| -> BTreeSet<String> {
             named().map(|(_, at)| format!("{:.digits$}", time(*at))).collect_tree()
@@ -179,7 +188,7 @@ fn in_order(seed: RecordedSeed<'_>, key: &Key, strict: bool) -> (String, Chart, 
     let places = order::places(shown, strict);
     let bar = |(it, place): (&Operation, &Option<usize>)| {
         let texts = place.iter().map(ToString::to_string).collect();
-        let (from, until) = (steps.place(it.began), steps.place(it.ended));
+        let (from, until) = steps.places(it);
         (it.client, Bar { from, until, fill: fill(kind(it)), texts, spills: true })
     };
     let rows = rows(seed, shown.iter().zip(&places).map(bar).collect());
@@ -216,8 +225,8 @@ fn without_order(seed: RecordedSeed<'_>, key: &Key, conflict: Conflict) -> (Stri
     let bar = |index: &usize| {
         let it = &all[*index];
         let fill = if both.contains(index) { Fill(VERMILLION, 1.0) } else { Fill(SKY, 0.4) };
-        let texts = vec![words(it), it.place.to_string()];
-        let (from, until) = (steps.place(it.began), steps.place(it.ended));
+        let texts = vec![words(it), deed(it), it.value.to_string()];
+        let (from, until) = steps.places(it);
         (it.client, Bar { from, until, fill, texts, spills: true })
     };
     let legend = vec![
@@ -238,7 +247,7 @@ fn without_order(seed: RecordedSeed<'_>, key: &Key, conflict: Conflict) -> (Stri
             words(other)
         ),
         Conflict::Between(..) => format!(
-            "the compare-and-set of {second} expects write {} and succeeds, but {first} {} in between",
+            "the compare-and-set of {second} expects log index {} and succeeds, but {first} {} in between",
             other.after,
             words(one)
         ),
@@ -249,7 +258,7 @@ fn without_order(seed: RecordedSeed<'_>, key: &Key, conflict: Conflict) -> (Stri
         ),
     };
     let caption = format!(
-        "One run, seed {}: {why}. Writes are named by their log index. Each bar is an operation, from request to \
+        "One run, seed {}: {why}. Each write has a number of its own, and each bar is an operation, from request to \
          response. The chart omits {} on this key, because these two conflict regardless of the others.",
         seed.document.seed,
         counted(all.len() - shown.len(), "operation")
@@ -257,12 +266,17 @@ fn without_order(seed: RecordedSeed<'_>, key: &Key, conflict: Conflict) -> (Stri
     (title, chart, caption)
 }
 
-/// `reads write 412`.
+/// `reads write 37 (log index 412)`, as the violation of `linearizable` names it.
 fn words(it: &Operation) -> String {
+    format!("{} (log index {})", deed(it), it.place)
+}
+
+/// `reads write 37`.
+fn deed(it: &Operation) -> String {
     match (it.writes(), it.place) {
-        (true, place) => format!("commits write {place}"),
+        (true, _) => format!("commits write {}", it.value),
         (false, 0) => "reads nothing".into(),
-        (false, place) => format!("reads write {place}"),
+        (false, _) => format!("reads write {}", it.value),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Shows a `Summary`: in the terminal, as `summary.json`, as charts and as one self-contained HTML page.
 //!
-//! The files contain no wall time, local path or system font, so the same run always gives the same bytes.
+//! The files contain no wall time or system font, so the same command always gives the same bytes.
 
 #![allow(
     missing_docs,
@@ -25,6 +25,7 @@ mod first;
 mod first_tests;
 mod flags;
 pub mod flight;
+pub mod history_csv;
 mod html;
 pub mod invariants;
 pub mod junit;
@@ -32,6 +33,7 @@ mod keys;
 mod latency;
 mod markup;
 mod missed;
+mod missed_views;
 mod missing;
 mod notice;
 mod order;
@@ -193,7 +195,7 @@ fn all_figures(pool: &PoolSummary<'_>) -> (Vec<figures::Figure>, Vec<String>) {
 
 /// Whether a report has files of this name.
 fn is_ours(name: &str) -> bool {
-    const STEMS: [&str; 18] = [
+    const STEMS: [&str; 19] = [
         "convergence",
         "formation",
         "dissemination",
@@ -212,6 +214,7 @@ fn is_ours(name: &str) -> bool {
         latency::STEM,
         missed::BY_SEED,
         missed::TRAFFIC,
+        missed_views::STEM,
     ];
     let is_key = |stem: &str| {
         let number = stem.strip_prefix("servers-key-");
@@ -226,7 +229,14 @@ fn is_ours(name: &str) -> bool {
             || is_key(stem))
             && ["svg", "png", "csv"].contains(&ending)
     });
-    let others =
-        [history::document::FILE, "federation.json", "outages.csv", flight::FILE, RERUN, SEEDS];
+    let others = [
+        history::document::FILE,
+        "federation.json",
+        "outages.csv",
+        flight::FILE,
+        history_csv::FILE,
+        RERUN,
+        SEEDS,
+    ];
     picture || others.contains(&name)
 }

@@ -64,6 +64,13 @@ impl Page {
         self.raw("</details>\n");
     }
 
+    /// Links files with data that lie beside the page.
+    pub fn data_files(&mut self, names: &[&str]) {
+        let link = |name: &&str| format!("<a href=\"./{0}\">{0}</a>", escape(name));
+        let links = Vec::from_iter(names.iter().map(link)).join(", ");
+        self.raw(format_args!("<p class=\"legend\">Data: {links}</p>\n"));
+    }
+
     /// Links the SVG and the PNG file of each picture beside the page, unless there is none. Each comes with its title and the
     /// name of its files without the ending.
     pub fn picture_files(&mut self, pictures: &[(&str, &str)]) {

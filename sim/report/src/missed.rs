@@ -5,14 +5,14 @@ use uwasa_sim_base::{count, counted, percent, seconds};
 use uwasa_sim_engine::results::metric_table::{FALSE_FAILURES, Metric, SERVER_PEAK, Unit};
 use uwasa_sim_scenario::{ExpectKind, Measure, Scale};
 use uwasa_sim_summary::PoolSummary;
-use uwasa_sim_summary::outcome::ExpectOutcome;
+use uwasa_sim_summary::outcome::{ExpectOutcome, Miss};
 
 use super::axis::{Axis, round_up};
 use super::chart::{BLUE, Bar, Chart, Curve, Fill, Flag, Lane, Lanes, Mark, Stroke, VERMILLION};
 use super::expectations::{Subject, brief};
 use super::figures::{Figure, POINTS_MAX, event_title};
 use super::markup::{Page, escape};
-use super::{flags, latency, missing, split, timeline, writes, zones};
+use super::{flags, latency, missed_views, missing, split, timeline, writes, zones};
 
 /// The names of the charts that only a miss has.
 pub(super) const BY_SEED: &str = "missed";
@@ -69,10 +69,11 @@ impl<'a> Missed<'a> {
         let figure = figures.iter_mut().find(|it| Some(&it.stem) == over_time.as_ref());
         let shows_miss = figure.is_some_and(|it| self.add_limits(it));
         let by_seed = self.by_seed().filter(|_| !shows_miss || self.pool.results.len() > 1);
+        let own = by_seed.or_else(|| missed_views::figure(self.pool, self.index));
         let mut stems = Vec::from_iter(over_time);
-        if let Some(by_seed) = by_seed {
-            stems.insert(usize::from(shows_miss), BY_SEED.into());
-            figures.push(by_seed);
+        if let Some(own) = own.or_else(|| self.verdicts().filter(|_| !shows_miss)) {
+            stems.insert(usize::from(shows_miss), own.stem.clone());
+            figures.push(own);
         }
         stems
     }
@@ -290,6 +291,34 @@ impl<'a> Missed<'a> {
             "Expected: {}. A bar is the figure of one seed. One that fills its row has no value.",
             self.outcome.expected
         );
+        Some(Figure { stem: BY_SEED.into(), title: title.into(), caption, chart: Some(chart) })
+    }
+
+    /// For an expectation about gossip that has no figure: a bar for each seed that missed it, which ends when the seed was judged.
+    fn verdicts(&self) -> Option<Figure> {
+        let Subject::Gossip(_) = self.subject else { return None };
+        let ExpectOutcome { expected, misses, seeds, .. } = self.outcome;
+        let due = self.subject.due();
+        let until = due.unwrap_or_else(|| seconds(self.pool.scenario.duration));
+        let lane = |miss: &Miss| {
+            let first_part = miss.measured.split([';', ',']).next().unwrap_or_default();
+            let texts = [&miss.measured, first_part, "missed"].map(String::from).into();
+            let bars = vec![Bar { from: 0.0, until, fill: MISSED, texts, spills: false }];
+            Lane { label: format!("seed {}", miss.seed), bars }
+        };
+        let rows = misses.iter().take(SEEDS_DRAWN).map(lane).collect();
+        let limit = |it| Flag::at(format!("limit: {}, missed", brief(Some(it), Unit::Seconds)), it);
+        let title = "The seeds that miss the expectation";
+        let chart = Chart {
+            title: title.into(),
+            subtitle: expected.clone(),
+            x: Axis::to("time in seconds", round_up(until.max(0.001))),
+            y: Axis::to(&format!("missed in {} of {}", misses.len(), counted(*seeds, "seed")), 1.0),
+            flags: Vec::from_iter(due.map(limit)),
+            lanes: Lanes { rows, legend: vec![(MISSED, "missed")], ..Lanes::default() },
+            ..Chart::default()
+        };
+        let caption = format!("Expected: {expected}. A bar says what was measured in one seed.");
         Some(Figure { stem: BY_SEED.into(), title: title.into(), caption, chart: Some(chart) })
     }
 }

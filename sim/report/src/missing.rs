@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, seconds, trimmed};
-use uwasa_sim_engine::results::metrics::{ConvergencePoint, SeedResult};
+use uwasa_sim_engine::results::metrics::{ConvergencePoint, Departure, SeedResult};
 use uwasa_sim_scenario::Nanos;
 use uwasa_sim_summary::PoolSummary;
 
@@ -49,6 +49,12 @@ impl<'a> Returns<'a> {
         let times =
             [Some(result.seed), None].into_iter().find_map(|seed| self.0.get(&(seed, node)))?;
         times.get(times.partition_point(|&start| start < at)).copied()
+    }
+
+    /// Whether the node was started again, and some observer never noticed that it had gone.
+    pub(super) fn is_back_first(&self, result: &SeedResult, gone: &Departure) -> bool {
+        gone.delays.len() < gone.observers as usize
+            && self.after(result, &gone.node, gone.at).is_some()
     }
 
     /// How many members are away from each moment on: stopped or leaving, and not started again.

@@ -8,6 +8,11 @@ use super::{ReportError, canvas};
 /// The colours, in the order in which curves take them.
 const COLORS: [canvas::Color; 6] = [BLUE, VERMILLION, GREEN, ORANGE, PURPLE, SKY];
 
+/// The marks of the claim "95 % of the nodes in one second, all in two", in seconds and percent.
+pub fn claim() -> [(String, (f64, f64)); 2] {
+    [("100 % in 2 s".into(), (2.0, 100.0)), ("95 % in 1 s".into(), (1.0, 95.0))]
+}
+
 /// A curve in the colour with this number.
 #[derive(Clone, Debug)]
 pub struct Line {

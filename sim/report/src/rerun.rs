@@ -10,7 +10,7 @@ use super::Configuration;
 use super::facts::portable_path;
 use super::markup::Page;
 
-/// How to repeat a run or a study. It has no gossip key and no absolute path of a scenario.
+/// How to repeat a run or a study. It has no gossip key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rerun {
     /// `None`: the run had an application, so only its test can repeat it.
@@ -33,8 +33,10 @@ impl Rerun {
         let listed = |(source, file): (&Source<'_>, &PathBuf)| {
             let listing = source.listing(seeds);
             let keys = if listing.has_stand_ins { format!(" {STAND_INS}") } else { String::new() };
-            let heading =
-                format!("{}, with the changes and seeds of the command.{keys}", file.display());
+            // Only a comparison needs the directory to tell its scenarios apart.
+            let is_plain = N == 1 && file.has_root();
+            let name = if is_plain { portable_path(file) } else { file.display().to_string() };
+            let heading = format!("{name}, with the changes and seeds of the command.{keys}");
             [heading, listing.text]
         };
         let promise = if command.has_stand_ins {
@@ -88,7 +90,9 @@ impl Rerun {
 
 const STAND_INS: &str = "It has stand-ins for the gossip keys, which change the trace hashes.";
 
-/// A relative path stays, so that the command works where the first one was given. An absolute one would tell of the machine.
+/// A path that works where the first command was given. It is relative if the file lies below that directory, so that the page
+/// tells no more of the machine than the command needs.
 fn shown_path(file: &Path) -> PathBuf {
-    if file.has_root() { portable_path(file).into() } else { file.into() }
+    let here = std::env::current_dir().ok();
+    here.and_then(|it| file.strip_prefix(it).ok()).unwrap_or(file).into()
 }

@@ -99,3 +99,18 @@ fn a_key_has_no_order_where_the_checker_says_so() {
     }
     assert!(broken > 0, "the bug shows in no seed");
 }
+
+#[test]
+fn a_read_that_takes_no_time_has_a_bar_with_the_numbers_of_the_violation() {
+    let text = "duration = '12s'\nfault = [{ at = '5s', partition = 'host1' }]
+        work = [
+          { at = '3s', put = 'a', from = 'host4', every = '500ms' },
+          { at = '9s', read = 'a', from = 'host1', mode = 'stale', strict = true },
+        ]";
+    let (result, all) = drawn(&scenario(text), 1);
+    let violated = result.invariants.iter().find(|it| it.name == "linearizable").unwrap();
+    let violation = &violated.first.as_ref().unwrap().text;
+    let (read, _) = violation.trim_start_matches("key a: ").split_once(" was read").unwrap();
+    let picture = svg(&all[0]);
+    assert!(picture.contains(&format!("reads {read}")), "{violation}: {picture}");
+}

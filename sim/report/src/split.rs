@@ -34,7 +34,7 @@ pub(super) fn figure(pool: &PoolSummary<'_>) -> Option<Figure> {
         return None;
     }
     let (end, groups) = (seconds(scenario.duration), groups(scenario));
-    let mut lanes = Lanes::default();
+    let mut lanes = Lanes { has_sentences: true, ..Lanes::default() };
     lanes.rows.push(Lane { label: "the network".into(), bars: network(history, scenario) });
     lanes.legend = vec![(SEEN, "listed as alive; dashed: has a link")];
     if !history.splits.is_empty() {

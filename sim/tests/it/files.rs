@@ -156,6 +156,19 @@ fn stored_sweeps_are_merged_without_a_change() {
         .for_each(merges_without_a_change);
 }
 
+#[test]
+fn a_stored_sweep_has_its_curves_or_says_that_it_has_none() {
+    for (sweep, has_curves) in [("sweep-1", false), ("sweep-curves", true)] {
+        let (dir, part) = (folder(&format!("files-curves-{sweep}")), stored(sweep));
+        let output = sim(&dir, &["merge", part.to_str().expect("a path"), "--out", "whole"]);
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+        let page = fs::read_to_string(dir.join("whole/report.html")).expect("a page");
+        assert_eq!(page.contains("There are no convergence curves"), !has_curves, "{sweep}");
+        let curves = |folder: &Path| fs::read_to_string(folder.join("convergence.csv")).ok();
+        assert_eq!(curves(&dir.join("whole")), curves(Path::new(&part)), "{sweep}");
+    }
+}
+
 fn merges_without_a_change(sweep: &str) {
     let (dir, part) = (folder(&format!("files-{sweep}")), stored(sweep));
     let part = part.to_str().expect("a path");

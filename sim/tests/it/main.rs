@@ -23,6 +23,8 @@ mod files;
 mod flight;
 mod folders;
 mod harness;
+mod history_csv;
+mod missed_pages;
 mod mutants;
 mod network_faults;
 mod paper;

@@ -164,3 +164,22 @@ fn no_output_has_a_gossip_key_and_the_stand_ins_give_the_same_verdicts() {
         );
     }
 }
+
+#[test]
+fn the_command_of_a_page_finds_scenarios_that_were_named_by_absolute_paths() {
+    let dir = &with_scenario("absolute", MISSED);
+    let (inner, outer) = ("\"$(pwd -P)/it's.toml\"", "\"$(cd ..; pwd -P)/it's.toml\"");
+    fs::write(dir.join("it's.toml"), MISSED.replace("nodes = 4", "nodes = 5")).expect("a file");
+    let dir = &dir.join("my ci");
+    paste(dir, &format!("sim run {outer} --history 0 --out run"), 0);
+    let command = on_page(&dir.join("run/it's"), "command");
+    let hashes = |command: &str| {
+        run_as_json(dir, &format!("{command} --no-report"), 0)["trace_hashes"].take()
+    };
+    assert_eq!(hashes(&command), hashes(&format!("sim run {outer}")), "{command}");
+    let first = paste(dir, &format!("sim compare {inner} {outer} --out compare"), 0);
+    let command = on_page(&dir.join("compare"), "command");
+    assert_eq!(command.matches("printed-absolute").count(), 1, "only one is elsewhere: {command}");
+    let again = paste(dir, &format!("{command} --out compare"), 0);
+    assert_eq!(first.lines().next(), again.lines().next());
+}

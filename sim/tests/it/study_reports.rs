@@ -85,7 +85,8 @@ fn two_axes_give_lines_and_the_page_links_every_picture() {
         let names = files.map(|it| it.file_name().to_string_lossy().into_owned());
         let pictures =
             Vec::from_iter(names.filter(|it| it.contains(".svg") || it.contains(".png")));
-        assert_eq!(page.matches("<a href=\"./").count(), pictures.len(), "{pictures:?}");
+        let links = [".svg\">", ".png\">"].map(|it| page.matches(it).count());
+        assert_eq!(links.iter().sum::<usize>(), pictures.len(), "{pictures:?}");
         for name in pictures {
             assert!(page.contains(&format!("href=\"./{name}\"")), "{name}");
         }
@@ -93,12 +94,28 @@ fn two_axes_give_lines_and_the_page_links_every_picture() {
     let page = read(&dir, "out/report.html");
     has_in_order(
         &page,
-        &["Maps", "flaps", "<svg", "Times", "network.loss = 0.1", "lines-flaps.svg"],
+        &["./table.csv", "Times", "network.loss = 0.1", "Maps", "flaps", "<svg", "lines-flaps.svg"],
     );
     assert!(
         !read(&dir, "run/s/convergence.svg").contains("measured"),
         "a simulation measures nothing"
     );
+}
+
+#[test]
+fn the_curves_of_an_event_are_overlaid_and_agree_with_the_table() {
+    let dir = with("curves", CRASH);
+    said(&dir, "sweep s.toml --grid network.loss=0,0.3,0.5 --set duration=15s --out out");
+    let parts = ["100 % in 2 s", "95 % in 1 s", "network.loss = 0\n", "network.loss = 0.5"];
+    has_in_order(&read(&dir, "out/convergence-_e_.svg"), &parts);
+    has_in_order(&read(&dir, "out/report.html"), &["./convergence.csv", "Convergence", parts[0]]);
+    let number = |file, start: &str, column| {
+        let table = read(&dir, file);
+        let line = table.lines().find(|it| it.starts_with(start)).expect(start);
+        line.split(',').nth(column).expect("a column").parse::<f64>().expect("a number")
+    };
+    let of_curve = number("out/convergence.csv", "0.3,,<e>,100,", 4);
+    assert!((of_curve - number("out/table.csv", "0.3,event.<e>.t100,", 5)).abs() < 1e-6);
 }
 
 #[test]

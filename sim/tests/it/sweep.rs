@@ -123,6 +123,11 @@ fn shards_merge_to_the_bytes_of_one_sweep_and_jobs_change_nothing() {
     assert_eq!(
         names,
         [
+            "convergence-deploy-2.png",
+            "convergence-deploy-2.svg",
+            "convergence-deploy.png",
+            "convergence-deploy.svg",
+            "convergence.csv",
             "held.png",
             "held.svg",
             "lines-crash.t100.png",

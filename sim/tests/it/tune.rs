@@ -75,6 +75,10 @@ fn one_change_is_found_confirmed_on_other_seeds_and_written_for_the_agent() {
     assert_eq!(parsed(&dir, "out/agent.json"), json!({ "gossip": { "suspicion_mult": value } }));
     has(&read(&dir, "out/report.html"), &["A &lt;flaky&gt; host", "verdict pass", "<svg"]);
     let page = read(&dir, "out/report.html");
+    has(&page, &["href=\"./agent.json\"", "href=\"./tuned.toml\"", "href=\"./tune.json\""]);
+    let (_, row) = page.split_once("<td>chosen<").expect("the chosen settings");
+    let row = row.split("</tr>").next().unwrap_or_default();
+    assert!(row.contains(">10/10, "), "the table has the seeds of the cards: {row}");
     let results = ["<td>chosen<", "<td>no miss so far<", "<td>missed<"];
     let [chosen, open, missed] = results.map(|it| page.rfind(it).expect(it));
     assert!(

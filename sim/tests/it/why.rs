@@ -180,3 +180,20 @@ fn a_repeated_run_stops_at_the_time_of_the_question_and_gives_the_same_causes() 
     std::fs::write(&rerun, text.replace("\"2s\"", "\"4s\"")).expect("a scenario");
     assert!(ask("cut/s", "31s").2.contains("that run differs"));
 }
+
+#[test]
+fn instances_that_die_in_turn_are_not_blamed_on_the_first() {
+    let dir = folder("why-churn");
+    let history = crate::files::stored("history-instances.json.gz");
+    std::fs::copy(history, dir.join("history.json.gz")).expect("a history");
+    let (status, answer, error) = said(&sim(&dir, &["why", ".", "--service", "web"]));
+    assert_eq!(status, 0, "{error}");
+    let length = |part: &str| -> f64 {
+        let (_, rest) = answer.split_once(part).unwrap_or_else(|| panic!("{part}: {answer}"));
+        rest.split(' ').next().and_then(|it| it.parse().ok()).expect("seconds")
+    };
+    let together = length("(the 3 periods that follow, together) for ");
+    for host in ["host3", "host4", "host5"] {
+        assert!(length(&format!("dead instance ({host}) for ")) < together - 3.0, "{answer}");
+    }
+}

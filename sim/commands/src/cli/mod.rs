@@ -7,6 +7,7 @@ mod config_flags;
 pub mod console;
 mod findings;
 mod flight;
+mod history_csv;
 mod init;
 pub mod interrupt;
 pub mod lab;

@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::{Value, json, to_value};
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::folder;
-use uwasa_sim_engine::results::history;
+use uwasa_sim_engine::results::{Run, history};
 use uwasa_sim_engine::run;
 use uwasa_sim_engine::run::real::RealScenario;
 use uwasa_sim_report as report;
@@ -22,7 +22,7 @@ use uwasa_sim_summary::{PoolSummary, Summary};
 use super::ci::{JunitFlag, Snapshot, SnapshotFlags};
 use super::real::{self, RealBatch};
 use super::simulate::Batch;
-use super::{Console, Exit, Sets, capsules, config_flags, interrupt, load_all};
+use super::{Console, Exit, Sets, capsules, config_flags, history_csv, interrupt, load_all};
 use crate::program::Program;
 use crate::study::sweep::seeds_csv;
 
@@ -42,6 +42,8 @@ Examples:
       every scenario of the library, verdicts only
   sim run scenarios/1000-nodes.toml --json | jq '.runs[].expects'
       JSON for scripts
+  sim run 52-nodes --seeds 7..7 --history-csv
+      all that happened in seed 7, for grep and pandas, in reports/52-nodes/history.csv
   sim run cluster.toml --snapshot cluster.snap --junit junit.xml
       in CI: fails if a verdict or a headline figure changes; --bless accepts the change
   sim run zone-cut --real /usr/bin/serf
@@ -86,6 +88,9 @@ pub(super) struct RunArgs {
     /// that the verdict is about
     #[arg(long, value_name = "N", default_value_t = history::LIMIT)]
     history: usize,
+    /// Also write that history as one flat table, DIR/<scenario>/history.csv. `--seeds 7..7` chooses the seed
+    #[arg(long, conflicts_with_all = ["no_report", "real"])]
+    history_csv: bool,
     /// Write no report, and no capsule of a violated invariant
     #[arg(long)]
     no_report: bool,
@@ -142,6 +147,10 @@ struct Collected {
 }
 
 pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> Exit {
+    if args.history_csv && args.history == 0 {
+        console.error("--history-csv needs a history, and --history 0 records none: leave one out");
+        return Exit::Input;
+    }
     let snapshot = match args.junit.begin(console).and_then(|()| args.snapshot.read(console)) {
         Ok(snapshot) => snapshot,
         Err(exit) => return exit,
@@ -289,7 +298,13 @@ fn run_one(
     let (mut files, mut capsules) = (Vec::new(), Vec::new());
     if !args.no_report {
         let out = args.directory_of(&scenario.name);
-        let saved = save(configured, &summary, &out);
+        let saved = save(configured, &summary, &out).and_then(|mut files| {
+            if args.history_csv {
+                let record = |seed| record(spec, seed, args, program);
+                files.extend(history_csv::write(&summary, &record, &out, console)?);
+            }
+            Ok(files)
+        });
         // No capsule can replay a real run.
         let (outcome, plugin) = (&summary.root().outcome, program.plugin_for(args.model));
         let write = || capsules::write(configured, outcome, plugin, program.commit, &out);
@@ -321,6 +336,8 @@ fn run_one(
     } else if !args.quiet || !met || summary.root().is_inconclusive() {
         let mut rows = terminal::of_run(&summary, console.width().unwrap_or(usize::MAX));
         rows.extend(config_flags::lines(account.as_ref()).map(Row::main));
+        let table = files.iter().filter(|it| it.ends_with(report::history_csv::FILE));
+        rows.extend(table.map(|it| Row::main(labelled("history", it.display().to_string()))));
         rows.extend(pointers(&capsules, page(&files), args.verbose));
         console.rows(rows, args.verbose);
         console.flush();
@@ -376,14 +393,15 @@ fn simulate<'s>(
         summary.root_mut().compare_with_serf(serf.datacenters.swap_remove(0));
     }
     if history.is_some() {
-        let options = run::Options {
-            plugin: program.plugin_for(args.model),
-            history,
-            ..run::Options::default()
-        };
-        summary.record_shown_seeds(|seed| run::run(spec, seed, &options));
+        summary.record_shown_seeds(|seed| record(spec, seed, args, program));
     }
     Ok(summary)
+}
+
+/// Runs one seed again, with a history.
+fn record(spec: &Spec, seed: u64, args: &RunArgs, program: &Program) -> Run {
+    let (plugin, history) = (program.plugin_for(args.model), Some(args.history));
+    run::run(spec, seed, &run::Options { plugin, history, ..run::Options::default() })
 }
 
 /// One run as `--json` prints it. With several datacenters, the figures at the top are those of their WAN pool.

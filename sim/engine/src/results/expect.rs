@@ -11,7 +11,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::node::Node;
 use uwasa_core::pool::{NodeId, Pool};
 use uwasa_core::trace::{MemberState, MemberStatus};
-use uwasa_sim_base::{PPM, nanos_text, quota};
+use uwasa_sim_base::{PPM, delay_text, nanos_text, percent, quota};
 use uwasa_sim_scenario::{ExpectKind, Nanos, NodeIndex, Scenario};
 
 use crate::check::oracle::{Asked, Gone, NodeSet, Oracle, Reach, Sent};
@@ -261,6 +261,9 @@ impl Checks {
                 {
                     share_of_events(&verdict, met, times, events_ppm)
                 }
+                (Some(verdict), &ExpectKind::Detected { coverage_ppm, .. }) if !verdict.held => {
+                    late_detection(verdict, slowest(times.into_iter()), coverage_ppm)
+                }
                 (Some(verdict), _) => Verdict { at: slowest(times.into_iter()), ..verdict },
                 (None, kind) => unexercised(kind, evidence),
             })
@@ -284,6 +287,13 @@ fn share_of_events(
         measured += &format!("; first miss: {}", first.measured);
     }
     Verdict { held: met >= needed, measured, at: times.get(needed as usize - 1).copied() }
+}
+
+/// Completes a missed `detected` with the time `at` which enough observers had noticed.
+fn late_detection(mut verdict: Verdict, at: Option<Nanos>, ppm: u32) -> Verdict {
+    let who = if ppm == PPM { "the last one".into() } else { percent(ppm) };
+    verdict.measured.extend(at.map(|at| format!("; {who} after {}", nanos_text(at))));
+    Verdict { at, ..verdict }
 }
 
 /// The last of the times; `None` if one of them never came, or there is none.
@@ -421,9 +431,10 @@ fn judge_coverage(sent: &Sent, of_reachable: bool, ppm: u32, within: Nanos) -> V
     let (audience, reached) = (reach.steady().len(), reach.steady_heard());
     let needed = needed(audience, ppm);
     let at = reach.time_of(reach.steady(), needed);
-    let mut measured = format!("{reached} of {audience} nodes after {}{other}", nanos_text(within));
+    let text = |delay| delay_text(delay, within);
+    let mut measured = format!("{reached} of {audience} nodes after {}{other}", text(within));
     if let Some(at) = at {
-        measured += &format!("; the {} needed after {}", nodes(needed), nanos_text(at));
+        measured += &format!("; the {} needed after {}", nodes(needed), text(at));
     }
     // The figure also counts nodes that stopped after they had the event, so that it does not depend on `within`.
     let all = reach.times().get((self::needed(reach.audience(), ppm) as usize).saturating_sub(1));
@@ -438,12 +449,14 @@ fn judge_detection(gone: &Gone, ppm: u32, within: Nanos, evidence: Evidence<'_>)
     let mut measured = format!(
         "{noticed} of {observers} observers marked {} {word} within {}",
         evidence.name(gone.node),
-        nanos_text(within)
+        delay_text(within, within)
     );
     let delays = || gone.noticed.delays_among(steady);
     if let (Some(first), Some(last)) = (delays().next(), delays().last()) {
+        // After a miss the last observer is still to come, and `Checks::finish` adds its time.
+        let last = at.map(|_| format!(", last after {}", delay_text(last, within)));
         measured +=
-            &format!(" (first after {}, last after {})", nanos_text(first), nanos_text(last));
+            &format!(" (first after {}{})", delay_text(first, within), last.unwrap_or_default());
     }
     Verdict { held: at.is_some(), measured, at }
 }

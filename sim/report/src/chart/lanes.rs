@@ -10,11 +10,13 @@ use crate::canvas::{Align, Brush, Color, DrawError, Size};
 
 /// Widest part of the picture for names of rows.
 const NAMES: f64 = 0.24;
-/// The same beside areas, whose names are sentences.
+/// The same if the names are sentences.
 const SENTENCES: f64 = 0.36;
 /// Height of a row, and of the bar in it, if there is room.
 const ROW: f64 = 54.0;
 const BAR: f64 = 0.74;
+/// Height of the name of a row, where it stands above the bars.
+const NAME_ABOVE: f64 = 24.0;
 /// The least that can be seen of a bar.
 const BAR_MIN: f64 = 3.0;
 /// The smallest text in a bar.
@@ -73,6 +75,8 @@ pub(crate) struct Area {
 pub(crate) struct Lanes {
     pub(crate) rows: Vec<Lane>,
     pub(crate) areas: Vec<Area>,
+    /// The names of the rows are sentences. A narrow picture has no room beside the bars for those, and puts them above.
+    pub(crate) has_sentences: bool,
     /// Times that stand out in all rows.
     pub(crate) shades: Vec<(f64, f64)>,
     /// Names of places on the horizontal axis, if it does not show numbers.
@@ -92,8 +96,14 @@ impl Chart {
         let flags = if self.flags.is_empty() { 0.0 } else { 3.0 * FLAG_ROW };
         let legend = if size.0 < 800 { 3.0 } else { 1.0 } * LEGEND_ROW;
         let needed = LABEL_LINE_ALONE + 30.0 + flags + ROW * count(rows) + 84.0 + legend;
-        let tall = (200..size.1).find(|tall| f64::from(*tall) >= needed);
-        (size.0, tall.unwrap_or(size.1))
+        // A phone scrolls, so rows with their names above them may take the height that they need.
+        let most = if self.has_names_above(f64::from(size.0)) { 4 * size.1 } else { size.1 };
+        let tall = (200..most).find(|tall| f64::from(*tall) >= needed);
+        (size.0, tall.unwrap_or(most))
+    }
+
+    fn has_names_above(&self, width: f64) -> bool {
+        self.lanes.has_sentences && width < super::NARROW
     }
 
     /// Draws the rows below the heading, which ends at `label`.
@@ -103,11 +113,16 @@ impl Chart {
         if let Some(end) = self.lanes.narrow_end.filter(|_| width < super::NARROW) {
             x.end = end;
         }
-        let most = if self.lanes.areas.is_empty() { NAMES } else { SENTENCES };
+        let is_above = self.has_names_above(width);
+        let room = match (is_above, self.lanes.has_sentences) {
+            (true, _) => width - 2.0 * EDGE,
+            (false, true) => SENTENCES * width,
+            (false, false) => NAMES * width,
+        };
         let labels = Vec::from_iter(self.lanes.rows.iter().map(|row| row.label.as_str()));
-        let labels = super::labels::fitted(brush.face, &labels, TEXT, most * width);
-        let left =
-            EDGE + labels.iter().map(|it| brush.face.width(it, TEXT)).fold(0.0, f64::max) + 14.0;
+        let labels = super::labels::fitted(brush.face, &labels, TEXT, room);
+        let widest = labels.iter().map(|it| brush.face.width(it, TEXT)).fold(0.0, f64::max);
+        let (left, above) = if is_above { (EDGE, NAME_ABOVE) } else { (EDGE + widest + 14.0, 0.0) };
         let (flags, rows) = self.flag_rows(brush, left);
         let legend = self.legend_places(brush);
         let lines = legend.iter().map(|(_, line)| line + 1).max().unwrap_or(0);
@@ -128,18 +143,29 @@ impl Chart {
             brush.rectangle((from, layout.top), (until, layout.bottom), VERMILLION, 0.16)?;
         }
         let step = (layout.bottom - layout.top) / count(self.lanes.rows.len());
+        let middle_of = |row: usize| layout.top + (count(row) + 0.5) * step + above / 2.0;
+        let tall = if is_above { step - above - 4.0 } else { step * BAR };
         for (index, (row, name)) in self.lanes.rows.iter().zip(&labels).enumerate() {
-            let middle = layout.top + (count(index) + 0.5) * step;
-            brush.text(name, (left - 14.0, middle + 7.0), Align::Right, TEXT, INK)?;
+            let middle = middle_of(index);
+            if is_above {
+                brush.text(
+                    name,
+                    (left + 4.0, middle - tall / 2.0 - 6.0),
+                    Align::Left,
+                    TEXT,
+                    INK,
+                )?;
+            } else {
+                brush.text(name, (left - 14.0, middle + 7.0), Align::Right, TEXT, INK)?;
+            }
             let seen = |bar: &&Bar| bar.from < layout.x.end;
             for (bar, next) in row.bars.iter().filter(seen).zip(1..) {
                 let next = row.bars.get(next).map_or(layout.x.end, |next| next.from);
-                draw_bar(brush, &layout, (middle, step * BAR), (bar, next))?;
+                draw_bar(brush, &layout, (middle, tall), (bar, next))?;
             }
         }
         for area in &self.lanes.areas {
-            let middle = layout.top + (count(area.row) + 0.5) * step;
-            draw_area(brush, &layout, (middle, step * BAR), area)?;
+            draw_area(brush, &layout, (middle_of(area.row), tall), area)?;
         }
         let top = layout.bottom + 74.0;
         for ((fill, words), (x, line)) in self.lanes.legend.iter().zip(&legend) {

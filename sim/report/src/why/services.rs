@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::last_micro;
 use uwasa_sim_engine::results::metrics::impact::Outage;
 use uwasa_sim_engine::results::metrics::servers::{Change, Event, Status};
@@ -12,18 +13,22 @@ use super::Line;
 use super::chain::{Choice, Run, first};
 
 /// The wrong answers about `service`, and the causes of one period of them: by default the longest.
+///
+/// A period that joins those of several instances is listed before them, and is not explained: no single chain causes it.
 pub fn text(run: Run<'_>, service: u32, choice: Choice) -> String {
     let (name, impact) = (&run.servers.services[service as usize], &run.servers.impact);
     let is_asked =
         |it: &&Outage| it.service == *name && choice.zone.is_none_or(|zone| zone == it.zone);
-    let all: Vec<&Outage> = impact.outages.iter().filter(is_asked).collect();
+    let with_parts = |it: &Outage| Vec::from_iter([it.clone()].into_iter().chain(it.by_instance()));
+    let mut all = Vec::from_iter(impact.outages.iter().filter(is_asked).flat_map(with_parts));
+    all.order_by_key(|it| it.from);
     if all.is_empty() {
         let zone = choice.zone.map(|zone| in_zone(impact.zone_name(zone))).unwrap_or_default();
         let heading = format!("No lookup of service \"{name}\"{zone} was wrong or failed.");
         return run.text(&heading, &[], None, Vec::new());
     }
-    let entry = |it: &&Outage| {
-        let instance = it.instance.map(|host| format!(" ({})", run.name(host))).unwrap_or_default();
+    let entry = |it: &Outage| {
+        let instance = instances(run, it).map(|it| format!(" {it}")).unwrap_or_default();
         let (zone, time) = (in_zone(impact.zone_name(it.zone)), length(it.until - it.from));
         let least = if it.unresolved { "at least " } else { "" };
         Line {
@@ -34,7 +39,8 @@ pub fn text(run: Run<'_>, service: u32, choice: Choice) -> String {
     let list: Vec<Line> = all.iter().map(entry).collect();
     // Of those that cover the time the longest, or else the one that ended last before it.
     let at = choice.at.map(last_micro);
-    let begun = all.iter().enumerate().filter(|(_, it)| at.is_none_or(|at| it.from <= at));
+    let single = all.iter().enumerate().filter(|(_, it)| it.instances.is_empty());
+    let begun = single.filter(|(_, it)| at.is_none_or(|at| it.from <= at));
     let rank = |it: &Outage| (at.map(|at| it.until.min(at)), it.longest);
     let chosen = begun.max_by_key(|(_, it)| rank(it));
     let causes = chosen.map(|(_, it)| causes(run, service, it)).unwrap_or_default();
@@ -46,18 +52,25 @@ pub fn text(run: Run<'_>, service: u32, choice: Choice) -> String {
     }
 }
 
+/// The instances of an outage, in brackets. `None`: the lookups failed.
+fn instances(run: Run<'_>, outage: &Outage) -> Option<String> {
+    let first = outage.instance?;
+    Some(match outage.last_instance.filter(|last| *last != first) {
+        _ if !outage.instances.is_empty() => {
+            format!("(the {} periods that follow, together)", outage.instances.len())
+        }
+        // A history of 0.2.0 or earlier has only the joined period.
+        Some(last) => format!("(first {}, last {})", run.name(first), run.name(last)),
+        None => format!("({})", run.name(first)),
+    })
+}
+
 fn causes(run: Run<'_>, service: u32, outage: &Outage) -> Vec<Line> {
     let period = run.period(outage.from, outage.until);
     let client = run.name(outage.host);
     let mut lines = run.context(&period);
     lines.extend(run.host_lines(outage.host, &period));
-    let symptom = match (outage.instance, outage.last_instance) {
-        (Some(first), Some(last)) if first != last => {
-            format!("(first {}, last {})", run.name(first), run.name(last))
-        }
-        (Some(only), _) => format!("({})", run.name(only)),
-        (None, _) => format!("with \"{}\"", outage.error),
-    };
+    let symptom = instances(run, outage).unwrap_or_else(|| format!("with \"{}\"", outage.error));
     // Of several instances, the last one explains how long it took.
     if let Some(host) = outage.last_instance {
         if host != outage.host {

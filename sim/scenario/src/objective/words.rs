@@ -1,6 +1,6 @@
 //! Measures and objectives in words.
 
-use uwasa_sim_base::{percent, short_seconds};
+use uwasa_sim_base::{limit_text, percent};
 
 use super::{Measure, Objective, Scale};
 use crate::named;
@@ -56,7 +56,7 @@ impl Objective {
             } else if self.measure.scale() == Scale::Share {
                 format!("{} %", value as f64 / 1e4)
             } else {
-                format!("{} s", short_seconds(value))
+                limit_text(value)
             }
         };
         let bounds = match (self.at_least.map(bound), self.at_most.map(bound)) {

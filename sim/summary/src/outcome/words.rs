@@ -1,6 +1,6 @@
 //! Expectations in words.
 
-use uwasa_sim_base::{PPM, percent, short_seconds};
+use uwasa_sim_base::{PPM, limit_text, percent, short_seconds};
 use uwasa_sim_engine::results::figure_bounds;
 use uwasa_sim_engine::results::words::{state_word, status_word};
 use uwasa_sim_scenario::{Expect, ExpectKind, NodeIndex, Scenario};
@@ -32,17 +32,17 @@ pub fn expectation_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
             };
             let whom = if scenario.coalesces(event) { "the handlers of " } else { "" };
             format!(
-                "{share}event \"{event}\" reaches {whom}{} of the nodes within {} s",
+                "{share}event \"{event}\" reaches {whom}{} of the nodes within {}",
                 percent(*coverage_ppm),
-                short_seconds(*within)
+                limit_text(*within)
             )
         }
         ExpectKind::Detected { node, state, coverage_ppm, within } => format!(
-            "{} of the others mark {} {} within {} s",
+            "{} of the others mark {} {} within {}",
             percent(*coverage_ppm),
             scenario.node_name(*node),
             state_word(Some(*state)),
-            short_seconds(*within)
+            limit_text(*within)
         ),
         ExpectKind::NoFalseFailures => "no live, reachable node is declared dead".into(),
         ExpectKind::ConvergedBy { by } => {
@@ -91,7 +91,7 @@ fn serf_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
                 .collect();
             let within = within.map_or_else(
                 || "before it ends".into(),
-                |within| format!("within {} s", short_seconds(within)),
+                |within| format!("within {}", limit_text(within)),
             );
             format!("query \"{query}\": {} {within}", parts.join(" and "))
         }

@@ -224,3 +224,31 @@ fn omitted_first_contacts_call_for_an_inquiry() {
         json!({"op": "why", "job": "a", "pool": 0, "at": 2_000_000, "observer": 1, "subject": 2});
     assert_eq!(ask(player, &why), json!({"observer": 1}));
 }
+
+#[test]
+fn a_partition_that_lists_all_hosts_follows_their_number() {
+    let with = |sides: &str, nodes: u32| {
+        let text = format!("{SMALL}fault = [{{ at = '1s', partition = {sides} }}] # cut\n");
+        let edits = json!([{"path": ["nodes"], "set": nodes.to_string()}]);
+        let answer = open(&mut new_player(), "a", &text, &edits);
+        answer["text"].as_str().unwrap_or_else(|| panic!("{answer}")).to_owned()
+    };
+    let dragged = "[['host1', 'host4..host5'], ['host2..host3']]";
+    for (nodes, first) in [(7, r#""host4..host7""#), (4, r#""host4""#)] {
+        let (text, sides) =
+            (with(dragged, nodes), format!(r#"[["host1", {first}], ["host2..host3"]] }}] # cut"#));
+        assert!(text.contains(&sides), "{text}");
+    }
+    let bridged = "[['host1..host2'], ['host4..host5']]";
+    assert!(with(bridged, 6).contains(bridged));
+}
+
+#[test]
+fn a_missed_expectation_is_said_in_its_words() {
+    let expect = "expect = [{ figure = { name = 'flaps', at_least = 1 } }, { up = 'host2' }]
+        fault = [{ at = '1s', crash = 'host2' }]";
+    let problems =
+        play(&format!("{SMALL}{expect}"), &json!([]), 50_000)["result"]["problems"].take();
+    let [figure, up] = [0, 1].map(|it| problems[it].as_str().unwrap_or_default());
+    assert!(figure.contains("at least 1") && up.contains("host2 are still running"), "{problems}");
+}

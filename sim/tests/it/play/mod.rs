@@ -79,6 +79,7 @@ fn the_server_answers_only_its_own_page() {
         ("POST /engine", &format!("{host}\r\nOrigin: http://127.0.0.1:1"), hello, "HTTP/1.1 403"),
         ("POST /engine", own, &" ".repeat(600_000), "HTTP/1.1 413"),
         ("POST /engine", own, "{", "invalid request"),
+        ("POST /engine", own, hello, "server-timing: engine;dur="),
     ] {
         let response = server.send(request, headers, body);
         assert!(response.contains(expected), "{request} {headers}: {response:.300}");

@@ -46,6 +46,7 @@ fn tour(server: &Server, name: &str) {
     a_replaced_draft_can_be_restored(page);
     an_answer_spares_the_field_being_typed(page);
     a_seed_keeps_more_than_53_bits(page);
+    inputs_keep_the_time_and_the_sides(page);
     a_paused_node_is_not_the_sender(page);
     names_with_dots_form_no_ranges(page);
     choices_from_a_replaced_menu_are_ignored(page);
@@ -146,7 +147,7 @@ fn nodes_fail_and_partitions_heal(page: &mut Page) {
     }
     page.set("time", "30");
     page.drag((40.0, 20.0), (40.0, 200.0));
-    page.shows("text", r#"[["host1", "host4..host5"], ["host2..host3"]]"#);
+    page.shows("text", r#"partition = "host2..host3""#);
     page.click("event");
     page.set("time", "60");
     page.shows("legend", "3 got “event-1”");
@@ -285,6 +286,17 @@ fn an_answer_spares_the_field_being_typed(page: &mut Page) {
 fn a_seed_keeps_more_than_53_bits(page: &mut Page) {
     page.set("seed", "9007199254740993");
     page.shows("text", "seeds = [9007199254740993]");
+}
+
+fn inputs_keep_the_time_and_the_sides(page: &mut Page) {
+    page.run(FIVE);
+    page.click("split");
+    page.set("time", "2.5");
+    page.set("nodes", "6");
+    page.shows("clock", "2.5000 s");
+    page.shows("legend", "2 groups");
+    page.set("loss", "150");
+    page.shows("message", "0 to 100 %");
 }
 
 fn a_paused_node_is_not_the_sender(page: &mut Page) {

@@ -60,6 +60,7 @@ pub(super) fn pictures(manifest: &Manifest, tables: &Tables<'_>) -> Vec<Picture>
     let rows = Vec::from_iter(down.iter().map(|it| (it.key.clone(), it.values.clone())));
     let heat = |cells| Heat { rows: rows.clone(), columns: last.values.clone(), cells };
     let mut pictures = lines(tables, &plot.subtitle);
+    add_curves(&mut pictures, tables, seeds);
     for map in maps.iter().filter(|it| it.problem().is_none()) {
         let subtitle = format!(
             "{}. Each cell shows its worst seed. Darker: worse; purple: never.",
@@ -97,6 +98,19 @@ pub(super) fn pictures(manifest: &Manifest, tables: &Tables<'_>) -> Vec<Picture>
 fn stem(kind: &str, figure: &str) -> String {
     let is_safe = |it: char| it.is_alphanumeric() || "._-".contains(it);
     format!("{kind}-{}", figure.replace(|it| !is_safe(it), "_"))
+}
+
+/// Adds the convergence curves. Further charts of an event, or of one whose name looks the same in a file name, get a number.
+fn add_curves(pictures: &mut Vec<Picture>, tables: &Tables<'_>, seeds: usize) {
+    for (event, plot) in tables.convergence.charts(&tables.axes) {
+        let first = stem("convergence", &String::from_iter(event.chars().take(40)));
+        let numbered = (2..=pictures.len() + 2).map(|it| format!("{first}-{it}"));
+        let is_free =
+            |stem: &String| pictures.iter().all(|it| !it.0.stem.eq_ignore_ascii_case(stem));
+        let stem = [first.clone()].into_iter().chain(numbered).find(is_free).unwrap_or_default();
+        let subtitle = format!("{} at each point. {}", counted(seeds, "seed"), plot.subtitle);
+        pictures.push((Plot { stem, subtitle, ..plot }, Heat::default()));
+    }
 }
 
 /// The main times and the figures of the maps against a numeric axis, if the grid can be drawn as [`Lines`].

@@ -4,6 +4,7 @@ mod across;
 mod boundary;
 mod charts;
 mod clients;
+mod convergence;
 mod expectations;
 mod figures;
 mod findings;

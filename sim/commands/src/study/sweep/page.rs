@@ -1,5 +1,6 @@
 //! `report.html` of a sweep: where the expectations hold, the charts of their figures, and the figures that vary most.
 
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted};
 use uwasa_sim_report::plot::Shade;
 use uwasa_sim_report::{Page, ReportError, Rerun};
@@ -12,6 +13,7 @@ use super::maps::Map;
 use super::overview::{Overview, POINTS_MAX};
 use super::plots::{Chart, STYLE, section};
 use super::series::Name;
+use super::table::Tables;
 
 /// The name of the page in the directory of a study.
 pub(crate) const PAGE: &str = "report.html";
@@ -20,6 +22,9 @@ const SHADES: &str = "Each cell shows its worst seed. Darker: worse; purple: nev
 /// What the words in the column `result` mean.
 const RESULTS: &str = "PASS: everything holds. MISS: an expectation is missed. DOWN: in some seed, no request of some kind \
     succeeded. FAIL: an invariant is violated. The other figures are medians over the seeds; table.csv has all of them.";
+
+const NO_CURVES: &str = "There are no convergence curves, because an earlier release stored some of these runs. To get them, run \
+    the sweep with another --out.";
 
 /// Begins the page of a study with its title and its answer.
 pub(crate) fn begin(title: &str, findings: &[Finding]) -> Page {
@@ -32,11 +37,11 @@ pub(crate) fn begin(title: &str, findings: &[Finding]) -> Page {
     page
 }
 
-/// `maps` are those that were asked for, and `pictures` are written beside the page.
+/// `pictures` and the files `data` are written beside the page.
 pub(super) fn page(
-    sweep: &Overview,
-    maps: &[Map],
+    Tables { overview: sweep, maps, convergence, .. }: &Tables<'_>,
     pictures: &[Picture],
+    data: &[&str],
     rerun: Option<&Rerun>,
 ) -> Result<String, ReportError> {
     let (points, seeds) = (counted(sweep.axes.len(), "point"), counted(sweep.seeds, "seed"));
@@ -44,6 +49,7 @@ pub(super) fn page(
     let mut page = begin(&title, &sweep.findings());
     sweep.remark().iter().for_each(|it| page.element("p class=\"remark\"", it));
     sweep.warning.iter().for_each(|it| page.element("p class=\"warning miss\"", it));
+    page.data_files(data);
     let files = Vec::from_iter(pictures.iter().map(|(it, _)| (&*it.title, &*it.stem)));
     if sweep.points.is_empty() {
         let most = counted(POINTS_MAX, "point");
@@ -57,24 +63,30 @@ pub(super) fn page(
     }
     let maps = maps.iter().filter(|it| it.problem().is_none());
     let charts = maps.map(|it| Chart::map(&it.title(), SHADES, &sweep.axes, it.heat()));
-    section(&mut page, "Maps", &Vec::from_iter(charts))?;
+    let mut sections = vec![("Maps", Vec::from_iter(charts))];
     let (goals, varying) = (sweep.expectations(), sweep.varying());
     let titles =
         Vec::from_iter((1..).zip(&goals).map(|(n, it)| format!("[{n}] {}", sweep.words(it))));
     let charts = goals.iter().zip(&titles).filter_map(|(it, title)| of_goal(sweep, it.kind, title));
-    let mut sections = vec![("Expectations", Vec::from_iter(charts))];
+    let expectations = ("Expectations", Vec::from_iter(charts));
+    let curves = convergence.charts(&sweep.axes).into_iter().map(|(_, plot)| Chart::of(plot));
     let times = Lines::of(&sweep.axes).map(|_| sweep.main_times()).unwrap_or_default();
     sections.push(("Times", times.iter().filter_map(|it| of_figure(sweep, it)).collect()));
-    // Expectations that hold everywhere tell less than the times do.
-    if goals.iter().all(|it| sweep.misses(it.kind) == 0) {
-        sections.reverse();
-    }
+    sections.push(("Convergence", curves.collect()));
+    // Expectations that hold everywhere tell less than the times and the curves do.
+    let is_missed = goals.iter().any(|it| sweep.misses(it.kind) > 0);
+    sections.insert(if is_missed { 1 } else { sections.len() }, expectations);
+    let charts =
+        varying.iter().filter(|it| !times.contains(it)).filter_map(|it| of_figure(sweep, it));
+    sections.push(("Figures that vary most", charts.collect()));
+    // Lines are read at a glance, and a grid can have many heat maps.
+    sections.order_by_key(|(_, charts)| charts.iter().any(Chart::is_map));
     for (title, charts) in &sections {
         section(&mut page, title, charts)?;
     }
-    let charts =
-        varying.iter().filter(|it| !times.contains(it)).filter_map(|it| of_figure(sweep, it));
-    section(&mut page, "Figures that vary most", &Vec::from_iter(charts))?;
+    if convergence.lacks_curves {
+        page.element("p class=\"legend\"", NO_CURVES);
+    }
     page.fold("All points", &points, true, |page| {
         let mut rows = sweep.table(&goals, &varying);
         let head = rows.remove(0);

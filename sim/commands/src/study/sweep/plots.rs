@@ -16,6 +16,8 @@ use super::grid::{self, Grid};
 pub(crate) const STYLE: &str = include_str!("../../../assets/study.css");
 /// Two charts stand side by side, unless one is a heat map with more columns than this.
 const NARROW_COLUMNS_MAX: usize = 5;
+/// The size of a chart of lines on a phone, whose screen would shrink the text of a wider one too far.
+const ON_A_PHONE: (u32, u32) = (560, 520);
 /// Values that span a larger factor get a logarithmic axis.
 const LINEAR_SPAN_MAX: f64 = 50.0;
 /// The colours of the values, of a second set of them, and of limits.
@@ -32,6 +34,15 @@ impl Chart {
         let (stem, title, subtitle) = (String::new(), title.to_owned(), caption);
         let plot = Plot { stem, title, subtitle, x, y, lines, band: None, marks: Vec::new() };
         Self { plot, heat: Heat::default() }
+    }
+
+    /// A picture as a chart of a page, which has its subtitle as the caption.
+    pub(super) fn of(plot: Plot) -> Self {
+        Self { plot, heat: Heat::default() }
+    }
+
+    pub(super) const fn is_map(&self) -> bool {
+        !self.heat.cells.is_empty()
     }
 
     /// The median and the range of a figure at each value of an axis. `None`: that point does not have the figure.
@@ -174,7 +185,13 @@ impl Chart {
             self.plot.untitled_svg(&self.heat, (if is_wide { 1_600 } else { 800 }, height))?;
         page.raw(if is_wide { "<figure class=\"whole\">\n" } else { "<figure>\n" });
         page.element("h3", &self.plot.title);
-        page.raw(svg);
+        if self.is_map() {
+            page.raw(format_args!("<div class=\"map\">{svg}</div>\n"));
+        } else {
+            let narrow = self.plot.untitled_svg(&self.heat, ON_A_PHONE)?;
+            page.raw(format_args!("<div class=\"on-wide\">{svg}</div>\n"));
+            page.raw(format_args!("<div class=\"on-narrow\">{narrow}</div>\n"));
+        }
         if !self.plot.subtitle.is_empty() {
             page.element("figcaption", self.plot.subtitle.trim_end());
         }

@@ -16,6 +16,7 @@ use uwasa_sim_engine::results::query_names::{QueryName, query_names};
 use uwasa_sim_scenario::{Scenario, Spec};
 
 use super::clients::{ClientRow, RouteRow};
+use super::convergence::Curve;
 use super::expectations::Expectation;
 
 /// The metrics that every release has stored.
@@ -39,6 +40,20 @@ pub(crate) struct Line {
     pub(crate) seed: u64,
     #[serde(flatten)]
     pub(crate) run: RunRow,
+    /// Rows of releases up to 0.2.0 have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) curves: Vec<Curve>,
+}
+
+impl Line {
+    /// Whether a datacenter sent an event.
+    pub(super) fn has_events(&self) -> bool {
+        let mut pools = self.run.datacenters.iter().map(|it| &it.pool);
+        match pools.len() {
+            0 => !self.run.root.events.is_empty(),
+            _ => pools.any(|it| !it.events.is_empty()),
+        }
+    }
 }
 
 /// The figures of a [`Run`].

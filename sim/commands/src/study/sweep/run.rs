@@ -10,6 +10,7 @@ use uwasa_sim_base::parallel;
 use uwasa_sim_engine::run::runner::{Progress, RunError};
 
 use super::SweepError;
+use super::convergence::Curve;
 use super::maps::Drawing;
 use super::places::Places;
 use super::plan::Plan;
@@ -128,7 +129,8 @@ fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<Stri
     let failed = |error| SweepError::Runs(vec![(plan.manifest.unit_in_words(unit), error)]);
     let run = progress.run_weighted(&spec, plan.source.plugin, seed, None, plan.weight(unit));
     let Some(run) = run.map_err(failed)? else { return Ok(None) };
-    let line = Line { unit, point: point.values(), seed, run: RunRow::of(&spec, run) };
+    let curves = Curve::all(&spec, &run);
+    let line = Line { unit, point: point.values(), seed, run: RunRow::of(&spec, run), curves };
     serde_json::to_string(&line).map(Some).map_err(|error| {
         SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])
     })

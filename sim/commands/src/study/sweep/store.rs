@@ -13,7 +13,6 @@ use serde::Deserialize;
 use uwasa_platform::fs as disk;
 use uwasa_sim_base::{folder, input};
 
-use super::SweepError;
 use super::maps::{Drawing, Map};
 use super::overview::Overview;
 use super::page::{PAGE, page};
@@ -21,6 +20,7 @@ use super::places::{Place, Places};
 use super::plan::{Manifest, SCHEMA};
 use super::row::Line;
 use super::table::Tables;
+use super::{SweepError, convergence};
 
 const MANIFEST: &str = "sweep.json";
 const JOURNAL: &str = "rows.jsonl";
@@ -164,8 +164,11 @@ impl Store {
         let is_whole = tables.is_whole();
         if is_whole {
             let rerun = self.manifest.rerun.clone().map(|it| drawing.with_flags(it));
-            let page =
-                page(&tables.overview, &tables.maps, &pictures, rerun.as_ref()).map_err(undrawn)?;
+            let curves = tables.convergence.csv(&self.manifest.grid);
+            let data = [CSV].into_iter().chain(curves.as_ref().map(|_| convergence::CSV));
+            let data = Vec::from_iter(data.chain([MARKDOWN, RESULTS]));
+            let page = page(&tables, &pictures, &data, rerun.as_ref()).map_err(undrawn)?;
+            files.extend(curves.map(|it| (convergence::CSV.into(), it.into_bytes())));
             files.push((PAGE.into(), page.into_bytes()));
         }
         for (name, bytes) in files {

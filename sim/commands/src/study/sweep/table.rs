@@ -11,6 +11,7 @@ use uwasa_sim_scenario::Measure;
 use uwasa_sim_summary::outcome::{LONGEST, WHOLE_AGAIN};
 
 use super::charts::Score;
+use super::convergence::Convergence;
 use super::goals::Goals;
 use super::grid::{Grid, Shard};
 use super::labels::labelled;
@@ -50,6 +51,7 @@ pub(super) struct Tables<'a> {
     pub(super) axes: Grid,
     goals: Goals,
     pub(super) overview: Overview,
+    pub(super) convergence: Convergence,
 }
 
 impl<'a> Tables<'a> {
@@ -68,6 +70,7 @@ impl<'a> Tables<'a> {
             scores,
             maps,
             goals: Goals::default(),
+            convergence: Convergence::default(),
             overview: Overview::new(&manifest.scenario, axes.clone(), manifest.seeds.len()),
             axes,
         }
@@ -92,6 +95,7 @@ impl<'a> Tables<'a> {
         (self.point, self.runs) = (point, self.runs + 1);
         self.score.add(&line.run.root);
         self.goals.add(&line.run);
+        self.convergence.add(&line.curves, line.has_events());
         self.overview.warning = self.overview.warning.take().or_else(|| line.run.warning.clone());
         self.samples.add_run(&line.run);
         before
@@ -110,6 +114,7 @@ impl<'a> Tables<'a> {
             self.score.times.extend(times.map(|(_, times)| (name, Quantiles::of(times))));
         }
         self.scores.push(std::mem::take(&mut self.score));
+        self.convergence.end_point(self.point, &self.manifest.grid);
         self.runs = 0;
         let point = self.manifest.grid.point(self.point);
         let axes: String =

@@ -51,7 +51,8 @@ pub(crate) fn write(
 ) -> Result<Vec<PathBuf>, ReportError> {
     let mut files = Vec::from_iter(tuning.configuration().map(|it| (AGENT, it.file().0 + "\n")));
     files.extend(tuning.has_scenario().then(|| (SCENARIO, scenario(tuning))));
-    files.extend([(DOCUMENT, format!("{:#}\n", document(tuning))), (PAGE, page(tuning, rerun)?)]);
+    files.push((DOCUMENT, format!("{:#}\n", document(tuning))));
+    files.push((PAGE, page(tuning, &Vec::from_iter(files.iter().map(|it| it.0)), rerun)?));
     let files = Vec::from_iter(files.into_iter().map(|(name, it)| (name.into(), it.into_bytes())));
     let is_reused = out.join(DOCUMENT).exists() && foreign(out).is_empty();
     Ok(folder::exchange(out, &files, &|name| is_reused && OPTIONAL.contains(&name))?)

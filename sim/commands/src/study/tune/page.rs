@@ -7,7 +7,12 @@ use super::answer::{Standing, Tuning};
 use crate::study::sweep::plots::{Chart, STYLE};
 use crate::study::sweep::{Goal, cell};
 
-pub(super) fn page(tuning: &Tuning<'_>, rerun: &Rerun) -> Result<String, ReportError> {
+/// The files `data` are written beside the page.
+pub(super) fn page(
+    tuning: &Tuning<'_>,
+    data: &[&str],
+    rerun: &Rerun,
+) -> Result<String, ReportError> {
     let title = format!("Settings for: {}", tuning.question.subject.spec.root().title);
     let mut page = Page::new(&title, STYLE);
     page.element("h1", &title);
@@ -23,6 +28,7 @@ pub(super) fn page(tuning: &Tuning<'_>, rerun: &Rerun) -> Result<String, ReportE
     cards(&mut page, tuning);
     page.raw("<div class=\"beside\">\n<div>\n");
     settings(&mut page, tuning);
+    page.data_files(data);
     page.raw("</div>\n");
     chart(tuning).map_or(Ok(()), |it| it.draw(&mut page))?;
     page.raw("</div>\n</header>\n");
@@ -120,7 +126,10 @@ fn candidates(page: &mut Page, tuning: &Tuning<'_>) {
             [] => "no miss so far",
             _ => "missed",
         };
-        let own = |it: &&Goal| candidate.seen.goals.get(it.kind).map_or_else(|| "-".into(), cell);
+        // The best candidate has the figures of the cards.
+        let is_best = std::ptr::eq(candidate, tuning.best());
+        let seen = if is_best { tuning.evidence() } else { &candidate.seen };
+        let own = |it: &&Goal| seen.goals.get(it.kind).map_or_else(|| "-".into(), cell);
         Vec::from_iter(
             [tuning.named(candidate), result.into()].into_iter().chain(goals.iter().map(own)),
         )
@@ -130,6 +139,10 @@ fn candidates(page: &mut Page, tuning: &Tuning<'_>) {
     page.fold("All simulated settings, nearest first", &gist, false, |page| {
         for (number, goal) in (1..).zip(&goals) {
             page.element("p class=\"legend\"", &format!("[{number}] {}", goal.words));
+        }
+        if tuning.best().confirmation.is_some() {
+            let scope = "The best settings show the fresh seeds of their confirmation, and the others the seeds of the search.";
+            page.element("p class=\"legend\"", scope);
         }
         page.table(&Vec::from_iter(head.iter().map(String::as_str)), &rows);
     });

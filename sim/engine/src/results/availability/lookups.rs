@@ -96,21 +96,18 @@ impl Lookups {
             return;
         };
         collector.recover(failed, at);
-        for (track, instance) in content.iter_mut().zip(flaws) {
-            match instance {
-                Some(_) => track.suffer(at, at, Symptom { instance, error: None }),
-                None => collector.recover(track, at),
+        for (track, instances) in content.iter_mut().zip(flaws) {
+            if instances.is_empty() {
+                collector.recover(track, at);
+            } else {
+                track.get_wrong_answer(at, &instances);
             }
         }
     }
 
-    /// The first dead and the first unreachable instance in an answer, and the first that it withholds.
-    fn flaws(
-        &self,
-        lookup: &Lookup,
-        reaches: &dyn Fn(NodeIndex) -> bool,
-    ) -> [Option<NodeIndex>; 3] {
-        let [mut dead, mut unreachable, mut withheld] = [None; 3];
+    /// The dead and the unreachable instances in an answer, and those that it withholds.
+    fn flaws(&self, lookup: &Lookup, reaches: &dyn Fn(NodeIndex) -> bool) -> [Vec<NodeIndex>; 3] {
+        let [mut dead, mut unreachable, mut withheld] = [const { Vec::new() }; 3];
         for (&host, instance) in &self.instances[lookup.service as usize] {
             // An agent that left has withdrawn its instances on purpose.
             let has_left = instance.deregistered && self.agentless[host as usize];
@@ -120,7 +117,7 @@ impl Lookups {
                 (false, Health::Passing) if !has_left && reaches(host) => &mut withheld,
                 _ => continue,
             };
-            flaw.get_or_insert(host);
+            flaw.push(host);
         }
         [dead, unreachable, withheld]
     }

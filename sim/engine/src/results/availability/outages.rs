@@ -1,11 +1,11 @@
 //! Turns the good and bad results of single clients into the outages of their zones.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_scenario::{Measure, Nanos, NodeIndex, Scale};
 
-use crate::results::metrics::impact::{Outage, Zone};
+use crate::results::metrics::impact::{InstanceOutage, Outage, Zone};
 use crate::results::metrics::{Latencies, Requests};
 
 /// What is wrong with a result.
@@ -30,11 +30,34 @@ struct Span {
     until: Nanos,
     /// The instances in the first and in the latest bad result.
     instances: Option<[NodeIndex; 2]>,
+    /// The instances about which the latest answer was wrong, each with the time since when.
+    wrong_since: BTreeMap<NodeIndex, Nanos>,
+    /// The instances about which answers are right again, each with the start and the end of its wrong answers.
+    corrected: Vec<(NodeIndex, Nanos, Nanos)>,
     error: String,
     /// The latest requests had no result at all, so `until` is the end of the known outage.
     unknown: bool,
     /// The client has had an error or a wrong answer, and has not merely waited.
     has_failed: bool,
+}
+
+impl Span {
+    /// The period of each instance within the span, for the client on `client`.
+    fn by_instance(&self, client: NodeIndex, unresolved: bool) -> Vec<InstanceOutage> {
+        let corrected = self.corrected.iter().map(|it| (*it, false));
+        let last = self.wrong_since.iter().map(|(it, at)| ((*it, *at, self.until), unresolved));
+        corrected
+            .chain(last)
+            .filter(|((.., until), _)| *until >= self.from)
+            .map(|((instance, from, until), unresolved)| InstanceOutage {
+                instance,
+                host: client,
+                from: from.max(self.from) / 1_000,
+                until: until / 1_000,
+                unresolved,
+            })
+            .collect()
+    }
 }
 
 /// Whose results a track follows.
@@ -91,6 +114,8 @@ impl Track {
                 from,
                 until,
                 instances: None,
+                wrong_since: BTreeMap::new(),
+                corrected: Vec::new(),
                 error,
                 unknown: false,
                 has_failed: false,
@@ -100,6 +125,19 @@ impl Track {
         span.has_failed |= symptom.error.is_some() || symptom.instance.is_some();
         if let Some(instance) = symptom.instance {
             span.instances.get_or_insert([instance; 2])[1] = instance;
+        }
+    }
+
+    /// An answer at `at` that is wrong about these instances, which ascend.
+    pub(super) fn get_wrong_answer(&mut self, at: Nanos, instances: &[NodeIndex]) {
+        let known_until = self.open.as_ref().filter(|it| it.unknown).map_or(at, |it| it.until);
+        self.suffer(at, at, Symptom { instance: instances.first().copied(), error: None });
+        let Some(span) = self.open.as_deref_mut() else { return };
+        let corrected =
+            span.wrong_since.extract_if(.., |it, _| instances.binary_search(it).is_err());
+        span.corrected.extend(corrected.map(|(instance, from)| (instance, from, known_until)));
+        for instance in instances {
+            span.wrong_since.entry(*instance).or_insert(at);
         }
     }
 
@@ -245,6 +283,7 @@ impl Collector {
                 host: owner.host,
                 instance: span.instances.map(|[first, _]| first),
                 last_instance: span.instances.map(|[_, last]| last),
+                instances: span.by_instance(owner.host, unresolved),
                 error: span.error,
             };
             if !outage.is_negligible() && affected.insert(owner.client) {
@@ -258,6 +297,9 @@ impl Collector {
             clients.insert(owner.client);
             outage.clients = u32::try_from(clients.len()).unwrap_or(u32::MAX);
             outages.push(outage);
+        }
+        for outage in &mut outages {
+            keep_longest_of_each(&mut outage.instances);
         }
         outages.order_by_key(|outage| outage.from);
         (zones, outages)
@@ -275,9 +317,29 @@ fn mark_unsampled(zone: &mut Zone, is_sampled: &dyn Fn(Measure) -> bool) {
 }
 
 /// Covers both, and describes the client that suffered longer.
-fn merged(earlier: Outage, later: Outage) -> Outage {
+fn merged(mut earlier: Outage, mut later: Outage) -> Outage {
+    let mut instances = std::mem::take(&mut earlier.instances);
+    instances.append(&mut later.instances);
     let (from, until) = (earlier.from, earlier.until.max(later.until));
     let unresolved = earlier.unresolved || later.unresolved;
     let worse = if later.longest > earlier.longest { later } else { earlier };
-    Outage { from, until, unresolved, ..worse }
+    Outage { from, until, unresolved, instances, ..worse }
+}
+
+/// Of the clients that were wrong about one instance at the same time, keeps the one that was wrong for longest.
+/// A single period is dropped, because the outage itself describes it.
+fn keep_longest_of_each(periods: &mut Vec<InstanceOutage>) {
+    periods.order_by_key(|it| (it.instance, it.from));
+    periods.dedup_by(|next, kept| {
+        let overlaps = next.instance == kept.instance && next.from <= kept.until;
+        if overlaps && next.until - next.from > kept.until - kept.from {
+            *kept = *next;
+        }
+        overlaps
+    });
+    periods.order_by_key(|it| it.from);
+    if periods.len() == 1 {
+        periods.clear();
+    }
+    periods.shrink_to_fit();
 }

@@ -189,6 +189,24 @@ fn a_failed_lookup_does_not_split_a_period_of_wrong_answers() {
 }
 
 #[test]
+fn instances_that_die_in_turn_each_have_their_own_period() {
+    let mut story = vec![dns(3, Some(&[2, 4])), (5, 4, instance(Health::Critical))];
+    story.extend([
+        dns(6, Some(&[2, 4])),
+        (7, 2, instance(Health::Critical)),
+        dns(8, Some(&[2, 4])),
+    ]);
+    story.extend([dns(11, Some(&[2])), dns(15, Some(&[]))]);
+    let found = impact(story);
+    assert_eq!(read(&found, Measure::DnsDead, "a"), (9, false));
+    let periods = found.outages[0].by_instance().map(|it| (it.instance, it.from, it.longest));
+    assert_eq!(
+        Vec::from_iter(periods),
+        [(Some(4), 6_000_000, 5_000_000), (Some(2), 8_000_000, 7_000_000)]
+    );
+}
+
+#[test]
 fn the_instances_of_an_agent_that_left_are_not_withheld() {
     let withheld = |health| {
         let found = impact(vec![

@@ -4,12 +4,13 @@ use uwasa_core::keyring::Keyring;
 use uwasa_core::node::Node;
 use uwasa_core::pool::NodeId;
 use uwasa_core::tags::Tags;
+use uwasa_core::time::SECOND;
 use uwasa_core::trace::MemberStatus;
 use uwasa_core::wire;
 use uwasa_sim_base::percent;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
-use super::{Evidence, Views, nanos_text, needed};
+use super::{Evidence, Views, delay_text, nanos_text, needed};
 use crate::check::oracle::{Asked, Reach};
 use crate::results::metrics::Verdict;
 use crate::results::words::status_word;
@@ -21,7 +22,8 @@ pub(super) fn judge_query(
     responses_ppm: Option<u32>,
     now: Nanos,
 ) -> Verdict {
-    let after = nanos_text(now.saturating_sub(asked.sent_at));
+    let after = now.saturating_sub(asked.sent_at);
+    let after = delay_text(after, if after < SECOND { after } else { 0 });
     let matching = super::counted(&asked.acks, of_reachable).steady().len();
     let mut parts = Vec::new();
     let mut slowest = Some(0);

@@ -76,6 +76,23 @@ pub struct Outage {
     pub last_instance: Option<NodeIndex>,
     /// The first error that it got; empty if there was none.
     pub error: String,
+    /// If the wrong answers were about several instances, the period of each, in order of their start. Histories of 0.2.0 and
+    /// earlier have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub instances: Vec<InstanceOutage>,
+}
+
+/// The part of an [`Outage`] in which the answers to one client were wrong about one instance.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct InstanceOutage {
+    /// The host of the instance.
+    pub instance: NodeIndex,
+    /// The host of the client that was wrong about the instance for longest.
+    pub host: NodeIndex,
+    pub from: u64,
+    pub until: u64,
+    /// The answers were still wrong when the client stopped or the run ended.
+    pub unresolved: bool,
 }
 
 /// A lock that was taken from its holder, or that the holder had to give up.
@@ -258,6 +275,25 @@ impl Impact {
 impl Outage {
     pub const fn is_negligible(&self) -> bool {
         self.longest < NEGLIGIBLE && !self.unresolved
+    }
+
+    /// An outage for each entry of [`Self::instances`].
+    pub fn by_instance(&self) -> impl Iterator<Item = Self> {
+        self.instances.iter().map(|&InstanceOutage { instance, host, from, until, unresolved }| {
+            Self {
+                service: self.service.clone(),
+                from,
+                until,
+                unresolved,
+                longest: until - from,
+                host,
+                instance: Some(instance),
+                last_instance: Some(instance),
+                error: String::new(),
+                instances: Vec::new(),
+                ..*self
+            }
+        })
     }
 }
 

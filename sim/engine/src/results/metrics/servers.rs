@@ -237,6 +237,7 @@ impl ServerHistory {
             && self.slow_syncs.iter().all(|(it, ..)| server(it))
             && self.events.is_sorted_by_key(|it| it.at)
             && self.impact.outages.iter().all(|it| it.from <= it.until)
+            && self.impact.outages.iter().flat_map(|it| &it.instances).all(|it| it.from <= it.until)
             && self.operations.iter().all(|it| {
                 (it.client as usize) < clients && (it.key as usize) < keys && it.began <= it.ended
             })
