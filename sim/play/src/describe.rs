@@ -1,7 +1,10 @@
-//! What the page shows of a scenario before it runs.
+//! What the page shows of a scenario before it runs, and of its expectations afterwards.
 
 use serde_json::{Value, json};
+use uwasa_sim_engine::results::Run;
 use uwasa_sim_scenario::{Latency, Scenario, Spec, happenings};
+use uwasa_sim_summary::Summary;
+use uwasa_sim_summary::outcome::{ExpectOutcome, Timing};
 
 use super::micros;
 
@@ -49,4 +52,21 @@ fn pool(pool: &Scenario) -> Value {
         "fanout": pool.config.gossip_nodes,
         "interval": u64::try_from(pool.config.gossip_interval.as_micros()).ok(),
     })
+}
+
+/// Each expectation that the run has missed, in the words of a report.
+pub(super) fn misses(spec: &Spec, run: &Run) -> Vec<String> {
+    let mut all = Vec::new();
+    for pool in Summary::new(spec, vec![run.clone()], &Timing::default()).datacenters {
+        let place =
+            spec.wan.as_ref().map_or(String::new(), |_| format!(" in {}", pool.scenario.name));
+        for ExpectOutcome { expected, misses, .. } in &pool.outcome.expects {
+            let measured = misses.iter().map(|it| &it.measured);
+            all.extend(
+                measured
+                    .map(|it| format!("Expectation missed{place}: {expected}. Measured: {it}.")),
+            );
+        }
+    }
+    all
 }

@@ -8,12 +8,10 @@ use uwasa_sim_engine::results::Run;
 use uwasa_sim_engine::run::plugin::Plugin;
 use uwasa_sim_engine::run::{Options, Simulation};
 use uwasa_sim_scenario::{Nanos, Spec};
-use uwasa_sim_summary::Summary;
-use uwasa_sim_summary::outcome::{ExpectOutcome, Miss, Timing};
 
 use super::inquiry::Question;
 use super::tape::SharedTape;
-use super::{Running, limits, micros, number};
+use super::{Running, describe, limits, micros, number};
 
 /// A sample walks all hosts, so large and long runs take fewer.
 const TICK_MIN: Nanos = 10 * MILLISECOND;
@@ -70,7 +68,7 @@ impl Live {
                 self.horizon = Some(at);
             }
             if let Some(simulation) = unfinished.take_if(|_| self.samples.is_empty()) {
-                self.result = verdict(spec, simulation.finish());
+                self.result = verdict(spec, &simulation.finish());
             }
         });
         Ok(())
@@ -113,9 +111,8 @@ impl Live {
     }
 }
 
-fn verdict(spec: &Spec, run: Run) -> Value {
-    let summary = Summary::new(spec, vec![run], &Timing::default());
-    let result = &summary.root().results[0];
+fn verdict(spec: &Spec, run: &Run) -> Value {
+    let result = &run.root();
     let mut problems = Vec::new();
     for invariant in &result.invariants {
         if let Some(first) = &invariant.first {
@@ -123,15 +120,8 @@ fn verdict(spec: &Spec, run: Run) -> Value {
             problems.push(format!("Invariant {name} violated at {at}: {}", first.text));
         }
     }
-    for pool in &summary.datacenters {
-        let place =
-            spec.wan.as_ref().map_or(String::new(), |_| format!(" in {}", pool.scenario.name));
-        for ExpectOutcome { expected, misses, .. } in &pool.outcome.expects {
-            let words = |it: &Miss| {
-                format!("Expectation missed{place}: {expected}. Measured: {}.", it.measured)
-            };
-            problems.extend(misses.iter().map(words));
-        }
+    for words in describe::misses(spec, run) {
+        problems.push(words);
     }
     json!({ "hash": format!("{:016x}", result.trace_hash), "problems": problems })
 }

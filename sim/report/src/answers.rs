@@ -242,23 +242,12 @@ fn events(pool: &PoolSummary<'_>) -> Vec<Answer> {
 }
 
 fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
-    // Nobody should declare a node failed once it is back, so such a crash has no time to detect it.
-    let returns = Returns::new(pool);
-    let all = || {
-        pool.results
-            .iter()
-            .flat_map(|run| run.departures.iter().filter(|it| !returns.is_back_first(run, it)))
-    };
-    if all().next().is_none() {
-        let count = grouped(pool.results.iter().map(|it| it.departures.len() as u64).sum());
-        let label = "crashes or leaves ended with a restart before every node had noticed";
-        return vec![
-            Answer::new(&format!("{count} of {count}"), label, String::new()),
-            wrong_verdicts(pool),
-        ];
-    }
+    let all = || pool.results.iter().flat_map(|result| &result.departures);
     // Crashes matter more than leaves.
     let kind = if all().any(|it| it.kind == "crash") { "crash" } else { "leave" };
+    if let Some(answer) = back_first(pool, kind) {
+        return vec![answer, wrong_verdicts(pool)];
+    }
     let of_kind = || all().filter(|it| it.kind == kind);
     let names: BTreeSet<&str> = of_kind().map(|it| it.node.as_str()).collect_tree();
     let who = match names.first() {
@@ -277,6 +266,20 @@ fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
         wrong_verdicts(pool),
         timed(&first, format!("until the first node saw {who} as {state}"), things),
     ]
+}
+
+/// The answer if most nodes that departed in this way were back before all had noticed. Nobody should declare such a node
+/// failed, so the median time to detect it would be an alarming "never".
+fn back_first(pool: &PoolSummary<'_>, kind: &str) -> Option<Answer> {
+    let returns = Returns::new(pool);
+    let all = pool.results.iter().flat_map(|run| run.departures.iter().map(move |it| (run, it)));
+    let all = Vec::from_iter(all.filter(|(_, it)| it.kind == kind));
+    let back = all.iter().filter(|(run, it)| returns.is_back_first(run, it)).count();
+    let [part, whole] = [back, all.len()].map(|it| grouped(it as u64));
+    let things = if kind == "crash" { "crashes" } else { "leaves" };
+    let label = format!("{things} ended with a restart before every node had noticed");
+    (2 * back > all.len())
+        .then(|| Answer::new(&format!("{part} of {whole}"), &label, String::new()))
 }
 
 /// The responses to each name first, and then the acks.

@@ -124,7 +124,7 @@ impl Steps {
     }
 
     fn axis(&self) -> Axis {
-        let label = "time in seconds (not linear: events are evenly spaced)";
+        let label = "time in seconds (not linear: even steps)";
         Axis::to(label, count(self.0.len().max(2) - 1))
     }
 
@@ -225,7 +225,7 @@ fn without_order(seed: RecordedSeed<'_>, key: &Key, conflict: Conflict) -> (Stri
     let bar = |index: &usize| {
         let it = &all[*index];
         let fill = if both.contains(index) { Fill(VERMILLION, 1.0) } else { Fill(SKY, 0.4) };
-        let texts = vec![words(it), deed(it), it.value.to_string()];
+        let texts = vec![words(it), deed(it), format!("write {}", it.value), it.value.to_string()];
         let (from, until) = steps.places(it);
         (it.client, Bar { from, until, fill, texts, spills: true })
     };
@@ -234,9 +234,10 @@ fn without_order(seed: RecordedSeed<'_>, key: &Key, conflict: Conflict) -> (Stri
         (Fill(SKY, 0.4), "the writes that they refer to"),
     ];
     let rows = rows(seed, shown.iter().map(bar).collect());
-    let lanes = Lanes { rows, ticks: steps.ticks(), legend, ..Lanes::default() };
+    let lanes =
+        Lanes { rows, ticks: steps.ticks(), legend, has_sentences: true, ..Lanes::default() };
     let title = format!("Key “{}” is not linearizable", key.name);
-    let what = "the smallest part of its history that is not linearizable";
+    let what = "the smallest part that is not linearizable";
     let chart = Chart { x: steps.axis(), y: Axis::to(what, 1.0), lanes, ..Chart::default() };
     let [one, other] = both.map(|index| &all[index]);
     let (first, second) = (client_name(seed, one.client), client_name(seed, other.client));

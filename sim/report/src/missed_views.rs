@@ -151,7 +151,7 @@ pub(super) fn figure(pool: &PoolSummary<'_>, index: usize) -> Option<Figure> {
     } else {
         "the wrong views".into()
     };
-    let (title, seed) = ("The views that miss the expectation", document.seed);
+    let (title, seed) = ("The wrong views", document.seed);
     let chart = Chart {
         title: title.into(),
         subtitle: format!("{}, seed {seed}", scenario.name),

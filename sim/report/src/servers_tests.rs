@@ -111,6 +111,7 @@ fn a_read_that_takes_no_time_has_a_bar_with_the_numbers_of_the_violation() {
     let violated = result.invariants.iter().find(|it| it.name == "linearizable").unwrap();
     let violation = &violated.first.as_ref().unwrap().text;
     let (read, _) = violation.trim_start_matches("key a: ").split_once(" was read").unwrap();
-    let picture = svg(&all[0]);
-    assert!(picture.contains(&format!("reads {read}")), "{violation}: {picture}");
+    assert!(all[0].caption.contains(&format!("reads {read}")), "{violation}: {}", all[0].caption);
+    let (write, _) = read.split_once(" (").unwrap();
+    assert!(svg(&all[0]).contains(&format!("reads {write}")), "{violation}");
 }

@@ -158,7 +158,7 @@ fn stored_sweeps_are_merged_without_a_change() {
 
 #[test]
 fn a_stored_sweep_has_its_curves_or_says_that_it_has_none() {
-    for (sweep, has_curves) in [("sweep-1", false), ("sweep-curves", true)] {
+    for (sweep, has_curves) in [("sweep-0.2.0", false), ("sweep-curves", true)] {
         let (dir, part) = (folder(&format!("files-curves-{sweep}")), stored(sweep));
         let output = sim(&dir, &["merge", part.to_str().expect("a path"), "--out", "whole"]);
         assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));

@@ -44,7 +44,7 @@ fn a_missed_detection_gives_the_time_of_the_last_observer_and_not_of_the_last_in
     let page = page("detected", &format!("{late}\n{expect}"), &[]);
     let (_, last) = page.split_once("; the last one after ").expect("the last observer");
     let last: f64 = last.split(' ').next().and_then(|it| it.parse().ok()).expect("seconds");
-    assert!(last > 7.0 && !page.contains("last after"), "{last}");
+    assert!(last > 7.0 && !page.contains(", last after"), "{last}");
 }
 
 #[test]

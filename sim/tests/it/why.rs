@@ -190,7 +190,11 @@ fn instances_that_die_in_turn_are_not_blamed_on_the_first() {
     assert_eq!(status, 0, "{error}");
     let length = |part: &str| -> f64 {
         let (_, rest) = answer.split_once(part).unwrap_or_else(|| panic!("{part}: {answer}"));
-        rest.split(' ').next().and_then(|it| it.parse().ok()).expect("seconds")
+        rest.trim_start_matches("at least ")
+            .split(' ')
+            .next()
+            .and_then(|it| it.parse().ok())
+            .expect("seconds")
     };
     let together = length("(the 3 periods that follow, together) for ");
     for host in ["host3", "host4", "host5"] {

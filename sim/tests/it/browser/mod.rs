@@ -385,3 +385,30 @@ fn the_first_screen_of_a_study_has_its_answer_and_a_chart() {
     let opacities = format!("{cells}.map(it => getComputedStyle(it).opacity).join('')");
     assert_eq!(browser.eval(&opacities), json!("1".repeat(7)), "the paper and six cells");
 }
+
+#[test]
+fn a_split_and_a_recording_are_readable_on_a_dark_phone() {
+    let Some(browser) = &mut Page::start() else { return };
+    let dir = crate::program::folder("browser-phone");
+    let split =
+        "title = 't'\nnodes = 20\nduration = '9s'\nfault = [{ at = '1s', partition = [0.3, 0.7] }]";
+    std::fs::write(dir.join("s.toml"), split).expect("a scenario");
+    let recording = crate::files::stored("recording-3.flight");
+    for args in [["run", "s.toml"], ["replay", recording.to_str().expect("a path")]] {
+        assert!(
+            crate::program::sim(&dir, &[&args[..], &["--out", "out"]].concat()).status.success()
+        );
+    }
+    browser.resize((390, 844), true);
+    let dark = json!({ "features": [{ "name": "prefers-color-scheme", "value": "dark" }] });
+    browser.call("Emulation.setEmulatedMedia", dark);
+    browser.open(&dir.join("out/s/report.html"));
+    let labels = browser.eval("document.querySelector('.on-narrow svg').textContent");
+    assert!(labels.as_str().is_some_and(|it| it.contains("the 14 see each other")), "{labels}");
+    let dash = "getComputedStyle(document.querySelector('.on-narrow [stroke=\"#222222\"]')).stroke";
+    assert_eq!(browser.eval(dash), "rgb(232, 232, 230)");
+    browser.open(&dir.join("out/recording-3/report.html"));
+    let fits =
+        "[...document.querySelectorAll('.evidence')].map(it => it.scrollWidth <= it.clientWidth)";
+    assert_eq!(browser.eval(fits), json!([true, true]));
+}
