@@ -12,14 +12,18 @@ use super::limits::admit;
 /// hosts that its faults, work and expectations name.
 pub(super) fn members(document: &DocumentMut, pool: usize) -> Option<Vec<String>> {
     let strip = |table: &mut Item| {
+        let Some(table) = table.as_table_like_mut() else { return };
         for key in ["fault", "work", "expect"] {
-            table.as_table_like_mut().map(|it| it.remove(key));
+            table.remove(key);
         }
     };
     let mut bare = document.clone();
     strip(bare.as_item_mut());
     if let Some(datacenters) = bare.get_mut("datacenter") {
-        (0_usize..).map_while(|at| datacenters.get_mut(at).map(strip)).for_each(drop);
+        for index in 0_usize.. {
+            let Some(datacenter) = datacenters.get_mut(index) else { break };
+            strip(datacenter);
+        }
     }
     let spec = admit(&bare.to_string(), FILE.as_ref()).ok()?;
     Some(spec.datacenters.get(pool)?.members().iter().map(|it| it.name.clone()).collect())

@@ -225,7 +225,8 @@ fn without_order(seed: RecordedSeed<'_>, key: &Key, conflict: Conflict) -> (Stri
     let bar = |index: &usize| {
         let it = &all[*index];
         let fill = if both.contains(index) { Fill(VERMILLION, 1.0) } else { Fill(SKY, 0.4) };
-        let texts = vec![words(it), deed(it), format!("write {}", it.value), it.value.to_string()];
+        let brief = format!("{} {}", if it.writes() { "write" } else { "read" }, it.value);
+        let texts = vec![words(it), deed(it), brief, it.value.to_string()];
         let (from, until) = steps.places(it);
         (it.client, Bar { from, until, fill, texts, spills: true })
     };

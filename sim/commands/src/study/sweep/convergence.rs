@@ -221,8 +221,8 @@ fn time_axis(spreads: &[&Spread]) -> (Axis, f64) {
     let halves = sorted(spreads.iter().filter_map(|it| it.times[half][0]).filter(|it| *it > 0.0));
     match halves.first().filter(|it| **it < end / 50.0) {
         Some(fastest) => {
-            // The labels of the marks need space to their right.
-            let end = (1.5 * end).max(8.0);
+            // The labels of the marks need space to their right, also on a phone.
+            let end = (1.5 * end).max(60.0);
             (Axis::logarithmic(&format!("{label} (log scale)"), fastest / 5.0, end, false), end)
         }
         // The axis ends at a round number, and the curves must reach it.
