@@ -109,6 +109,18 @@ pub(super) struct RunArgs {
 }
 
 impl RunArgs {
+    /// Checks the flags and prepares their files, before anything runs. Returns the snapshot to compare with.
+    fn begin(&self, console: &mut Console) -> Result<Option<Snapshot<'_>>, Exit> {
+        self.junit.begin(console)?;
+        if self.history_csv && self.history == 0 {
+            console.error(
+                "--history-csv needs a history, and --history 0 records none: leave one out",
+            );
+            return Err(Exit::Input);
+        }
+        self.snapshot.read(console)
+    }
+
     fn directory_of(&self, scenario: &str) -> PathBuf {
         self.out.join(if self.real.is_empty() {
             scenario.into()
@@ -147,11 +159,7 @@ struct Collected {
 }
 
 pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> Exit {
-    if args.history_csv && args.history == 0 {
-        console.error("--history-csv needs a history, and --history 0 records none: leave one out");
-        return Exit::Input;
-    }
-    let snapshot = match args.junit.begin(console).and_then(|()| args.snapshot.read(console)) {
+    let snapshot = match args.begin(console) {
         Ok(snapshot) => snapshot,
         Err(exit) => return exit,
     };
@@ -298,13 +306,7 @@ fn run_one(
     let (mut files, mut capsules) = (Vec::new(), Vec::new());
     if !args.no_report {
         let out = args.directory_of(&scenario.name);
-        let saved = save(configured, &summary, &out).and_then(|mut files| {
-            if args.history_csv {
-                let record = |seed| record(spec, seed, args, program);
-                files.extend(history_csv::write(&summary, &record, &out, console)?);
-            }
-            Ok(files)
-        });
+        let saved = save(configured, &summary, args, program, console);
         // No capsule can replay a real run.
         let (outcome, plugin) = (&summary.root().outcome, program.plugin_for(args.model));
         let write = || capsules::write(configured, outcome, plugin, program.commit, &out);
@@ -336,9 +338,7 @@ fn run_one(
     } else if !args.quiet || !met || summary.root().is_inconclusive() {
         let mut rows = terminal::of_run(&summary, console.width().unwrap_or(usize::MAX));
         rows.extend(config_flags::lines(account.as_ref()).map(Row::main));
-        let table = files.iter().filter(|it| it.ends_with(report::history_csv::FILE));
-        rows.extend(table.map(|it| Row::main(labelled("history", it.display().to_string()))));
-        rows.extend(pointers(&capsules, page(&files), args.verbose));
+        rows.extend(pointers(&capsules, &files, args.verbose));
         console.rows(rows, args.verbose);
         console.flush();
     }
@@ -346,11 +346,13 @@ fn run_one(
 }
 
 /// Where the reader finds more: the files, and the flag for the other rows.
-fn pointers(capsules: &[PathBuf], page: Option<&Path>, verbose: bool) -> Vec<Row> {
+fn pointers(capsules: &[PathBuf], files: &[PathBuf], verbose: bool) -> Vec<Row> {
     let file = |label, path: &Path| labelled(label, path.display().to_string());
     let hint = if verbose { "" } else { " (--verbose shows all figures)" };
     let mut rows = Vec::from_iter(capsules.iter().map(|it| Row::main(file("capsule", it))));
-    match page.map(|it| file("report", it)) {
+    let table = files.iter().find(|it| it.ends_with(report::history_csv::FILE));
+    rows.extend(table.map(|it| Row::main(file("history", it))));
+    match page(files).map(|it| file("report", it)) {
         Some(line) => {
             rows.push(Row::main(line.clone()).on_screen(Text::from(line).and(Tone::Faint, hint)))
         }
@@ -451,8 +453,11 @@ fn same_name(scenarios: &[Configured]) -> Option<&str> {
 fn save(
     configured: &Configured,
     summary: &Summary<'_>,
-    out: &Path,
+    args: &RunArgs,
+    program: &Program,
+    console: &mut Console,
 ) -> Result<Vec<PathBuf>, String> {
+    let out = &args.directory_of(&configured.spec.root().name);
     let configuration = configured.account.as_ref().map(Account::rows).unwrap_or_default();
     let mut files = report::save(summary, &configuration, out).map_err(|error| {
         format!("the report could not be written to {}: {error}", out.display())
@@ -460,5 +465,9 @@ fn save(
     let seeds = [(report::SEEDS.into(), seeds_csv(summary).into_bytes())];
     files.extend(folder::exchange(out, &seeds, &|_| false).map_err(|error| error.to_string())?);
     files.extend(capsules::write_rerun(configured, summary, out)?);
+    if args.history_csv {
+        let record = |seed| record(&configured.spec, seed, args, program);
+        files.extend(history_csv::write(summary, &record, out, console)?);
+    }
     Ok(files)
 }
