@@ -253,6 +253,9 @@ fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
     let all = || pool.results.iter().flat_map(|result| &result.departures);
     // Crashes matter more than leaves.
     let kind = if all().any(|it| it.kind == "crash") { "crash" } else { "leave" };
+    if let Some(answer) = back_first(pool, kind) {
+        return vec![answer, wrong_verdicts(pool)];
+    }
     let of_kind = || all().filter(|it| it.kind == kind);
     let names: BTreeSet<&str> = of_kind().map(|it| it.node.as_str()).collect_tree();
     let who = match names.first() {
@@ -269,6 +272,16 @@ fn departures(pool: &PoolSummary<'_>) -> Vec<Answer> {
         wrong_verdicts(pool),
         timed(&first, format!("until the first node saw {who} as {state}"), things),
     ]
+}
+
+/// The answer if most nodes that departed in this way were back before all had noticed. Nobody should declare such a node
+/// failed, so the median time to detect it would be an alarming "never".
+fn back_first(pool: &PoolSummary<'_>, kind: &str) -> Option<Answer> {
+    let [back, all] = Returns::back_first(pool, &|it| it.kind == kind);
+    let [part, whole] = [back, all].map(|it| grouped(it as u64));
+    let things = if kind == "crash" { "crashes" } else { "leaves" };
+    let label = format!("{things} ended with a restart before every node had noticed");
+    (2 * back > all).then(|| Answer::new(&format!("{part} of {whole}"), &label, String::new()))
 }
 
 /// The responses to each name first, and then the acks.

@@ -114,3 +114,10 @@ fn an_event_that_is_still_travelling_is_not_lost() {
         &["1 sent, 0 lost, 1 still travelling at the end", "1 event still travelling"],
     );
 }
+
+#[test]
+fn a_crash_that_a_quick_restart_hides_is_no_bare_never() {
+    let rest = "nodes = 6\nduration = '20s'\nfault = [{ at = '5s', crash = 'host2' }, { at = '6s', restart = 'host2' }]";
+    let printed = said(&scenario("restart", rest), 0, "run s.toml --no-report");
+    has_in_order(&printed, &["by all never; restarted before all had noticed"]);
+}
