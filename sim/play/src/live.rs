@@ -13,7 +13,7 @@ use uwasa_sim_summary::figures::named;
 
 use super::inquiry::Question;
 use super::tape::SharedTape;
-use super::{Running, limits, micros, number};
+use super::{Running, describe, limits, micros, number};
 
 /// A sample walks all hosts, so large and long runs take fewer.
 const TICK_MIN: Nanos = 10 * MILLISECOND;
@@ -122,8 +122,8 @@ fn verdict(spec: &Spec, run: &Run) -> Value {
             problems.push(format!("Invariant {name} violated at {at}: {}", first.text));
         }
     }
-    for verdict in result.verdicts.iter().filter(|it| !it.held) {
-        problems.push(format!("Expectation missed: {}", verdict.measured));
+    for words in describe::misses(spec, run) {
+        problems.push(words);
     }
     let ending = Ending::from_iter([named(&run.figures(spec))]);
     let hash = format!("{:016x}", result.trace_hash);

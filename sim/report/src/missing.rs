@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, seconds, trimmed};
-use uwasa_sim_engine::results::metrics::SeedResult;
+use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
 use uwasa_sim_scenario::Nanos;
 use uwasa_sim_summary::PoolSummary;
 
@@ -49,6 +49,22 @@ impl<'a> Returns<'a> {
         let times =
             [Some(result.seed), None].into_iter().find_map(|seed| self.0.get(&(seed, node)))?;
         times.get(times.partition_point(|&start| start < at)).copied()
+    }
+
+    /// Of the departures for which `is_meant` holds: how many ended with a restart before every observer had noticed, and how many
+    /// there are.
+    pub(super) fn back_first(
+        pool: &PoolSummary<'a>,
+        is_meant: &dyn Fn(&Departure) -> bool,
+    ) -> [usize; 2] {
+        let returns = Self::new(pool);
+        let all =
+            pool.results.iter().flat_map(|run| run.departures.iter().map(move |it| (run, it)));
+        let meant = all.filter(|it| is_meant(it.1));
+        let back = meant.clone().filter(|(run, it)| {
+            it.delays.len() < it.observers as usize && returns.after(run, &it.node, it.at).is_some()
+        });
+        [back.count(), meant.count()]
     }
 
     /// How many members are away from each moment on: stopped or leaving, and not started again.

@@ -8,6 +8,7 @@ use uwasa_sim_engine::results::metric_table::{
     QUERY_RESPONSES, RECOVERY, RTT_ERROR, RTT_ERROR_P95, SPLIT_DELIVERED, SPLIT_NOTICED, Subject,
     UNDETECTED, UNMERGED, is_repaired, walk,
 };
+use uwasa_sim_engine::results::metrics::Departure;
 use uwasa_sim_engine::results::query_names::query_names;
 use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_engine::results::words::figure;
@@ -15,6 +16,7 @@ use uwasa_sim_scenario::ExpectKind;
 use uwasa_sim_summary::{Occurrence, PoolSummary};
 
 use super::{ROWS_SHOWN, Row, labelled, splits};
+use crate::missing::Returns;
 use crate::wrong_verdicts::WrongVerdicts;
 use crate::{events, notice, queries};
 
@@ -145,7 +147,8 @@ fn all_departures(pool: &PoolSummary<'_>, each: &[Occurrence<'_>]) -> Vec<Row> {
     kinds.retain(|(subject, _)| each.iter().any(|it| it.kind == subject.words().0));
     let of_kind = |(subject, label): &(Subject, &str)| {
         let (times, kind) = (pool.over_all(subject, KNOWN_T100), subject.words().0);
-        let text = format!("until all knew: {}{}", times.range(2, " s"), times.lacks("cases"));
+        let text = format!("until all knew: {}{}", times.range(2, " s"), times.lacks("cases"))
+            + &restarted(pool, &|it| it.kind == kind);
         let hosts = Vec::from_iter(each.iter().filter(|it| it.kind == kind).map(|it| it.name));
         let is_expected = hosts.iter().all(|host| {
             expects(pool, &|it| matches!(it, ExpectKind::Detected { node, .. } if pool.scenario.node_name(*node) == *host))
@@ -284,7 +287,17 @@ fn departure(it: &Occurrence<'_>, pool: &PoolSummary<'_>) -> String {
     if it.kind == "crash" && pool.real.is_none() {
         text = format!("first suspected {suspected}, {text}");
     }
+    text += &restarted(pool, &|other| other.kind == it.kind && other.node == it.name);
     labelled(&format!("{} {}", it.kind, it.name), text)
+}
+
+/// Explains a "never" that is no alarm: nobody should declare a host failed that is back.
+fn restarted(pool: &PoolSummary<'_>, is_meant: &dyn Fn(&Departure) -> bool) -> String {
+    match Returns::back_first(pool, is_meant) {
+        [0, _] => String::new(),
+        [back, all] if back == all => "; restarted before all had noticed".into(),
+        [back, all] => format!("; restarted before all had noticed in {back} of {all} cases"),
+    }
 }
 
 fn coordinates(pool: &PoolSummary<'_>) -> Option<String> {

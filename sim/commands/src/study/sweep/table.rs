@@ -11,6 +11,7 @@ use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_summary::outcome::{LONGEST, WHOLE_AGAIN};
 
 use super::charts::Score;
+use super::convergence::Convergence;
 use super::goals::Goals;
 use super::grid::{Grid, Shard};
 use super::labels::labelled;
@@ -50,6 +51,7 @@ pub(super) struct Tables<'a> {
     pub(super) axes: Grid,
     goals: Goals,
     pub(super) overview: Overview,
+    pub(super) convergence: Convergence,
 }
 
 impl<'a> Tables<'a> {
@@ -68,6 +70,7 @@ impl<'a> Tables<'a> {
             scores,
             maps,
             goals: Goals::default(),
+            convergence: Convergence::default(),
             overview: Overview::new(&manifest.scenario, axes.clone(), manifest.seeds.len()),
             axes,
         }
@@ -93,6 +96,7 @@ impl<'a> Tables<'a> {
         self.score.add(&line.run.root);
         let samples = line.run.samples();
         self.goals.add(&line.run, &samples);
+        self.convergence.add(&line.curves, line.has_events());
         self.overview.warning = self.overview.warning.take().or_else(|| line.run.warning.clone());
         self.samples.add_run(&samples);
         before
@@ -111,6 +115,7 @@ impl<'a> Tables<'a> {
             self.score.times.extend(times.map(|times| (name, Quantiles::of(times))));
         }
         self.scores.push(std::mem::take(&mut self.score));
+        self.convergence.end_point(self.point, &self.manifest.grid);
         self.runs = 0;
         let point = self.manifest.grid.point(self.point);
         let axes: String =
