@@ -54,7 +54,8 @@ pub fn of_run(summary: &Summary<'_>, width: usize) -> Vec<Row> {
             Some(it) => {
                 rows.extend(real::problems(it).into_iter().chain(real::lines(it)).map(Row::main))
             }
-            None => rows.push(Row::blank()),
+            // The heading of the table of zones leaves enough space, and that screen has none to spare.
+            None => rows.push(Row::new(figures::is_about_gossip(root), "")),
         }
         rows.extend(key_figures(root));
     }

@@ -28,7 +28,7 @@ work = [
   { at = '20s', event = 'cut', from = 'host1' },
   { at = '125s', leave = 'host7' },
 ]
-fault = [{ at = '10s', for = '80s', partition = 'host2' }, { at = '130s', crash = 'host8' }]";
+fault = [{ at = '10s', for = '80s', partition = [0.5, 0.5] }, { at = '130s', crash = 'host8' }]";
 
 const SERVERS: &str = "
 nodes = 5
