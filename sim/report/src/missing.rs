@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::{count, counted, seconds, trimmed};
-use uwasa_sim_engine::results::metrics::{ConvergencePoint, SeedResult};
+use uwasa_sim_engine::results::metrics::{Departure, SeedResult};
 use uwasa_sim_scenario::Nanos;
 use uwasa_sim_summary::PoolSummary;
 
@@ -51,6 +51,22 @@ impl<'a> Returns<'a> {
         times.get(times.partition_point(|&start| start < at)).copied()
     }
 
+    /// Of the departures for which `is_meant` holds: how many ended with a restart before every observer had noticed, and how many
+    /// there are.
+    pub(super) fn back_first(
+        pool: &PoolSummary<'a>,
+        is_meant: &dyn Fn(&Departure) -> bool,
+    ) -> [usize; 2] {
+        let returns = Self::new(pool);
+        let all =
+            pool.results.iter().flat_map(|run| run.departures.iter().map(move |it| (run, it)));
+        let meant = all.filter(|it| is_meant(it.1));
+        let back = meant.clone().filter(|(run, it)| {
+            it.delays.len() < it.observers as usize && returns.after(run, &it.node, it.at).is_some()
+        });
+        [back.count(), meant.count()]
+    }
+
     /// How many members are away from each moment on: stopped or leaving, and not started again.
     pub(super) fn away(&self, result: &SeedResult) -> Vec<(Nanos, usize)> {
         let mut steps: Vec<(Nanos, bool)> = Vec::new();
@@ -67,12 +83,6 @@ impl<'a> Returns<'a> {
         }
         levels
     }
-}
-
-/// How many running members the average running one does not have on its list.
-pub(super) fn unlisted(point: &ConvergencePoint) -> f64 {
-    let others = u32::try_from(point.live.saturating_sub(1)).unwrap_or(u32::MAX);
-    (1.0 - point.share) * f64::from(others)
 }
 
 /// How many of those that are away the average running member still has on its list, from each moment on.
@@ -125,7 +135,7 @@ pub(super) fn figure(facts: &Facts, pool: &PoolSummary<'_>, update: bool) -> Opt
         if update {
             return still_listed(&returns, it);
         }
-        it.convergence.iter().map(|point| (seconds(point.at), unlisted(point))).collect()
+        it.convergence.iter().map(|point| (seconds(point.at), point.unlisted())).collect()
     });
     let top = second.iter().chain(&gone).map(|(_, fan)| fan.high).fold(0.0, f64::max);
     let (mut curves, bands) = fan_curves(&second, known.len(), VERMILLION);

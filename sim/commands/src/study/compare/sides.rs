@@ -19,7 +19,7 @@ pub(crate) struct Side {
     /// Whose agent it simulates.
     pub(crate) agent: String,
     caveats: Vec<Caveat>,
-    pub(super) goals: Goals,
+    pub(crate) goals: Goals,
     /// The figures of each run.
     runs: Vec<Vec<Series>>,
 }
@@ -36,8 +36,10 @@ impl Side {
     }
 
     pub(crate) fn add(&mut self, row: &RunRow) {
-        self.goals.add(row);
-        self.runs.push(Collector::paired(row));
+        let (samples, mut all) = (row.samples(), Collector::default());
+        self.goals.add(row, &samples);
+        all.add_run(&samples);
+        self.runs.push(all.series);
     }
 
     /// One sample of each figure for each seed, as the comparison pairs them.
@@ -81,7 +83,9 @@ impl Compared {
         let mut findings = verdicts.findings(&place, &|at| LETTERS[at].into());
         let both_expect = self.sides.iter().all(|it| it.goals.expectations().next().is_some());
         if both_expect && self.expectations().iter().flatten().any(Option::is_none) {
-            findings[0].text += " Their expectations differ, and each side is judged by its own.";
+            let is_down = self.sides.iter().any(|it| it.goals.1.outage > 0);
+            findings[usize::from(is_down)].text +=
+                " Their expectations differ, and each side is judged by its own.";
         }
         let [a, b] = self.sides.each_ref().map(|it| &it.caveats);
         findings.extend(a.iter().filter(|it| b.contains(it)).map(Finding::of_caveat));
