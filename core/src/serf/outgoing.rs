@@ -163,7 +163,7 @@ impl Outgoing {
         let repeats = kind != QueueKind::Intent
             && swim.sees_loss(now, self.has_burst(now))
             && self.len(kind) <= REPEATED_MAX
-            && swim.may_prolong_gossip(config);
+            && swim.gossips_eagerly(config);
         Self::transmit_limit(swim, config).saturating_mul(1 + u32::from(repeats))
     }
 
@@ -192,6 +192,11 @@ impl Outgoing {
         let intents = &mut self.queues[QueueKind::Intent as usize];
         intents.watch(ticket);
         intents.ripen_all();
+    }
+
+    /// The most messages that one of the queues has held.
+    pub(crate) fn deepest(&self) -> usize {
+        self.queues.iter().map(BroadcastQueue::deepest).max().unwrap_or(0)
     }
 
     /// Stops watching an intent.

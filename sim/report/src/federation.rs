@@ -26,6 +26,7 @@ pub(super) fn index(summary: &Summary<'_>) -> Result<Vec<u8>, serde_json::Error>
     serde_json::to_vec_pretty(&json!({
         "schema": 1,
         "scenario": {"name": pool.name, "title": pool.title, "file": portable(pool), "config_hash": outcome.config_hash},
+        "ended": summary.ending(),
         "met": outcome.met,
         "seeds": outcome.seeds,
         "invariants": outcome.invariants,
@@ -43,8 +44,11 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
     );
     first::verdict(&mut page, summary.root(), &summary.datacenters);
     let (seeds, time) = (counted(outcome.seeds.len(), "seed"), trimmed(seconds(pool.duration), 3));
-    page.element("span class=\"none\"", &format!("{seeds}, {time} s of virtual time each"));
+    let setting = format!("{seeds}, {time} s of virtual time each, on {}", summary.spec.agent());
+    page.element("span class=\"none\"", &setting);
     page.raw("</p>\n");
+    first::ending(&mut page, &summary.ending());
+    super::caveats::show(&mut page, super::caveats::of(summary));
     if let Some((pool, missed)) =
         summary.datacenters.iter().find_map(|it| Some((it, Missed::first(it)?)))
         && outcome.invariants.iter().all(|it| it.fail == 0)

@@ -2,7 +2,7 @@
 
 use uwasa_sim_base::{counted, seconds, trimmed};
 use uwasa_sim_scenario::short;
-use uwasa_sim_summary::PoolSummary;
+use uwasa_sim_summary::{Ending, PoolSummary};
 
 use super::answers::{self, Topic};
 use super::canvas::{self, Size};
@@ -91,6 +91,8 @@ pub(super) fn screen(
     verdict(page, pool, std::slice::from_ref(pool));
     let missed = Missed::first(pool);
     status(page, pool, configuration);
+    ending(page, &pool.ending());
+    super::caveats::show(page, &pool.outcome.caveats);
     missed.iter().for_each(|it| it.statement(page, ""));
     missed_under_serf(page, pool);
     if zones::measured(pool).is_some() {
@@ -120,14 +122,25 @@ pub(super) fn screen(
     writes.into_iter().for_each(|it| zones::requests(page, it));
     page.element("p class=\"lead\"", &unwrapped(&scenario.description));
     let setting = format!(
-        "Scenario {}: {}, {} s of {} time each. Configuration {:016x}.",
+        "Scenario {}: {}, {} s of {} time each{}. Configuration {:016x}.",
         scenario.name,
         Facts::new(scenario).setting(pool.results.len()),
         trimmed(seconds(scenario.duration), 3),
         if pool.real.is_some() { "real" } else { "virtual" },
+        if pool.real.is_some() { String::new() } else { format!(", on {}", scenario.agent()) },
         scenario.config_hash
     );
     page.element("p class=\"none\"", &setting);
+}
+
+/// The outages that have not ended, and the state in which the cluster ended. They come before all results.
+pub fn ending(page: &mut Page, ending: &Ending) {
+    if let Some(text) = ending.outages() {
+        page.element("p class=\"warning miss\"", &text);
+    }
+    if ending.is_known() {
+        page.element("p class=\"ended\"", &format!("The cluster ended {}.", ending.in_words()));
+    }
 }
 
 /// Whether clients had no outage in the seed that is shown, or none that a fault caused.

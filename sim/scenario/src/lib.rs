@@ -9,15 +9,20 @@
     reason = "an internal crate, whose items are public only for the other crates of the workspace"
 )]
 
+mod amount;
 mod arrivals;
+mod caveats;
+mod churn;
 mod command;
 pub mod config_files;
+mod consul_settings;
 mod document;
 mod draws;
 mod expect;
 mod fault;
 mod federation;
 mod field;
+pub mod figures;
 mod file;
 mod hash;
 pub mod invariants;
@@ -29,7 +34,9 @@ mod nodes;
 mod objective;
 mod parse;
 mod peers;
+mod picker;
 mod problem;
+mod regions;
 mod retired;
 mod sampling;
 mod scenario;
@@ -38,6 +45,7 @@ mod select;
 mod servers;
 mod settings;
 mod short_names;
+mod sides;
 mod source;
 mod spec;
 mod stand_ins;
@@ -50,12 +58,13 @@ mod work;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-pub use expect::figure::{FIGURES, FigureBound, Notation};
+pub use expect::figure::FigureBound;
 use uwasa_core::config::Config;
 use uwasa_core::tags::Tags;
 use uwasa_core::trace::{MemberState, MemberStatus};
 pub use uwasa_sim_base::{Nanos, NodeIndex};
 
+pub use caveats::{Caveat, Topic};
 pub use command::{Command, one_line};
 pub use fault::{Burst, Cycle, Degradation, Effect, Fault, FaultKind, Nature, OnDisk, Transport};
 pub use file::FOLDER;

@@ -75,6 +75,10 @@ fn one_change_is_found_confirmed_on_other_seeds_and_written_for_the_agent() {
     assert_eq!(parsed(&dir, "out/agent.json"), json!({ "gossip": { "suspicion_mult": value } }));
     has(&read(&dir, "out/report.html"), &["A &lt;flaky&gt; host", "verdict pass", "<svg"]);
     let page = read(&dir, "out/report.html");
+    has(&page, &["href=\"./agent.json\"", "href=\"./tuned.toml\"", "href=\"./tune.json\""]);
+    let (_, row) = page.split_once("<td>chosen<").expect("the chosen settings");
+    let row = row.split("</tr>").next().unwrap_or_default();
+    assert!(row.contains(">10/10, "), "the table has the seeds of the cards: {row}");
     let results = ["<td>chosen<", "<td>no miss so far<", "<td>missed<"];
     let [chosen, open, missed] = results.map(|it| page.rfind(it).expect(it));
     assert!(
@@ -180,8 +184,9 @@ fn a_cluster_that_answers_nothing_does_not_pass() {
     let dir = with("dead", LEADER_DIES);
     // Without a leader, Raft sends next to nothing.
     let goal = "--set expect=[{figure={name='raft_bytes_per_second',at_most='100B/s'}}]";
-    let command =
-        format!("tune s.toml {goal} --set fault=[] --vary servers.election=60s --seeds 1");
+    let command = format!(
+        "tune s.toml {goal} --set fault=[] --set start=cold --vary servers.election=60s --seeds 1"
+    );
     has(&said(&dir, 1, &command), &["These conflict", "the clients get answers"]);
 }
 
@@ -189,7 +194,9 @@ fn a_cluster_that_answers_nothing_does_not_pass() {
 fn a_cluster_that_answered_nothing_from_the_start_passes_only_with_a_warning() {
     let dir = with("silent", LEADER_DIES);
     let goal = "--set expect=[{figure={name='raft_bytes_per_second',at_most='100kB/s'}}]";
-    let tune = format!("tune s.toml {goal} --set fault=[] --seeds 1 --confirm 1 --out out");
+    let tune = format!(
+        "tune s.toml {goal} --set fault=[] --set start=cold --seeds 1 --confirm 1 --out out"
+    );
     let warning = "Some kind of request is never answered in 1 of 1 seed.";
     has(&said(&dir, 0, &format!("{tune} --set servers.election=60s")), &[warning]);
     has(&read(&dir, "out/report.html"), &[warning]);

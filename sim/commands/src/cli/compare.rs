@@ -14,6 +14,7 @@ use uwasa_sim_engine::run::Run;
 use uwasa_sim_report::{ReportError, Rerun};
 use uwasa_sim_scenario::config_files::Configured;
 use uwasa_sim_scenario::{Command, Source, Spec, one_line};
+use uwasa_sim_summary::Ending;
 
 use super::config_flags::{ConfigFlags, announce};
 use super::run::Seeds;
@@ -108,6 +109,7 @@ struct Side<'a> {
     file: &'a PathBuf,
     sets: &'a [String],
     config_hash: String,
+    ended: &'a Ending,
 }
 
 /// Loads both scenarios, each with the shared configuration files and then its own.
@@ -159,10 +161,12 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
     let out = (!args.no_report).then(|| args.out.clone().unwrap_or_else(usual));
     let written = out.map(|out| write(&compared, sources, &out)).transpose();
     if args.json {
+        a.caveats().into_iter().chain(b.caveats()).for_each(|it| console.error(it.text));
         let side = |at: usize, spec: &Spec| Side {
             file: files[at],
             sets: &sets[at],
             config_hash: format!("{:016x}", spec.root().config_hash),
+            ended: &compared.sides[at].goals.1,
         };
         print_json(&compared, [side(0, &a), side(1, &b)], console);
     } else {
@@ -236,7 +240,8 @@ fn both_sides(
         console.error("no seed finished on both sides: there is nothing to compare");
         return Err(Exit::Failed);
     }
-    let mut compared = names.map(compare::Side::new);
+    let [a, b] = names;
+    let mut compared = [compare::Side::new(a, scenarios[0]), compare::Side::new(b, scenarios[1])];
     for ((side, runs), spec) in compared.iter_mut().zip(sides).zip(scenarios) {
         let paired = runs.into_iter().filter(|it| both.contains(&it.root().seed));
         paired.for_each(|run| side.add(&RunRow::of(spec, run)));

@@ -8,7 +8,7 @@ use clap::Args;
 use serde_json::{Value, json, to_value};
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::folder;
-use uwasa_sim_engine::results::history;
+use uwasa_sim_engine::results::{Run, history};
 use uwasa_sim_engine::run;
 use uwasa_sim_engine::run::real::RealScenario;
 use uwasa_sim_report as report;
@@ -22,7 +22,7 @@ use uwasa_sim_summary::{PoolSummary, Summary};
 use super::ci::{JunitFlag, Snapshot, SnapshotFlags};
 use super::real::{self, RealBatch};
 use super::simulate::Batch;
-use super::{Console, Exit, Sets, capsules, config_flags, interrupt, load_all};
+use super::{Console, Exit, Sets, capsules, config_flags, history_csv, interrupt, load_all};
 use crate::program::Program;
 use crate::study::sweep::seeds_csv;
 
@@ -42,6 +42,8 @@ Examples:
       every scenario of the library, verdicts only
   sim run scenarios/1000-nodes.toml --json | jq '.runs[].expects'
       JSON for scripts
+  sim run 52-nodes --seeds 7..7 --history-csv
+      all that happened in seed 7, for grep and pandas, in reports/52-nodes/history.csv
   sim run cluster.toml --snapshot cluster.snap --junit junit.xml
       in CI: fails if a verdict or a headline figure changes; --bless accepts the change
   sim run zone-cut --real /usr/bin/serf
@@ -86,6 +88,9 @@ pub(super) struct RunArgs {
     /// that the verdict is about
     #[arg(long, value_name = "N", default_value_t = history::LIMIT)]
     history: usize,
+    /// Also write that history as one flat table, DIR/<scenario>/history.csv. `--seeds 7..7` chooses the seed
+    #[arg(long, conflicts_with_all = ["no_report", "real"])]
+    history_csv: bool,
     /// Write no report, and no capsule of a violated invariant
     #[arg(long)]
     no_report: bool,
@@ -104,6 +109,18 @@ pub(super) struct RunArgs {
 }
 
 impl RunArgs {
+    /// Checks the flags and prepares their files, before anything runs. Returns the snapshot to compare with.
+    fn begin(&self, console: &mut Console) -> Result<Option<Snapshot<'_>>, Exit> {
+        self.junit.begin(console)?;
+        if self.history_csv && self.history == 0 {
+            console.error(
+                "--history-csv needs a history, and --history 0 records none: leave one out",
+            );
+            return Err(Exit::Input);
+        }
+        self.snapshot.read(console)
+    }
+
     fn directory_of(&self, scenario: &str) -> PathBuf {
         self.out.join(if self.real.is_empty() {
             scenario.into()
@@ -142,7 +159,7 @@ struct Collected {
 }
 
 pub(super) fn run(args: &RunArgs, program: &Program, console: &mut Console) -> Exit {
-    let snapshot = match args.junit.begin(console).and_then(|()| args.snapshot.read(console)) {
+    let snapshot = match args.begin(console) {
         Ok(snapshot) => snapshot,
         Err(exit) => return exit,
     };
@@ -289,7 +306,7 @@ fn run_one(
     let (mut files, mut capsules) = (Vec::new(), Vec::new());
     if !args.no_report {
         let out = args.directory_of(&scenario.name);
-        let saved = save(configured, &summary, &out);
+        let saved = save(configured, &summary, args, program, console);
         // No capsule can replay a real run.
         let (outcome, plugin) = (&summary.root().outcome, program.plugin_for(args.model));
         let write = || capsules::write(configured, outcome, plugin, program.commit, &out);
@@ -321,7 +338,7 @@ fn run_one(
     } else if !args.quiet || !met || summary.root().is_inconclusive() {
         let mut rows = terminal::of_run(&summary, console.width().unwrap_or(usize::MAX));
         rows.extend(config_flags::lines(account.as_ref()).map(Row::main));
-        rows.extend(pointers(&capsules, page(&files), args.verbose));
+        rows.extend(pointers(&capsules, &files, args.verbose));
         console.rows(rows, args.verbose);
         console.flush();
     }
@@ -329,11 +346,13 @@ fn run_one(
 }
 
 /// Where the reader finds more: the files, and the flag for the other rows.
-fn pointers(capsules: &[PathBuf], page: Option<&Path>, verbose: bool) -> Vec<Row> {
+fn pointers(capsules: &[PathBuf], files: &[PathBuf], verbose: bool) -> Vec<Row> {
     let file = |label, path: &Path| labelled(label, path.display().to_string());
     let hint = if verbose { "" } else { " (--verbose shows all figures)" };
     let mut rows = Vec::from_iter(capsules.iter().map(|it| Row::main(file("capsule", it))));
-    match page.map(|it| file("report", it)) {
+    let table = files.iter().find(|it| it.ends_with(report::history_csv::FILE));
+    rows.extend(table.map(|it| Row::main(file("history", it))));
+    match page(files).map(|it| file("report", it)) {
         Some(line) => {
             rows.push(Row::main(line.clone()).on_screen(Text::from(line).and(Tone::Faint, hint)))
         }
@@ -376,14 +395,15 @@ fn simulate<'s>(
         summary.root_mut().compare_with_serf(serf.datacenters.swap_remove(0));
     }
     if history.is_some() {
-        let options = run::Options {
-            plugin: program.plugin_for(args.model),
-            history,
-            ..run::Options::default()
-        };
-        summary.record_shown_seeds(|seed| run::run(spec, seed, &options));
+        summary.record_shown_seeds(|seed| record(spec, seed, args, program));
     }
     Ok(summary)
+}
+
+/// Runs one seed again, with a history.
+fn record(spec: &Spec, seed: u64, args: &RunArgs, program: &Program) -> Run {
+    let (plugin, history) = (program.plugin_for(args.model), Some(args.history));
+    run::run(spec, seed, &run::Options { plugin, history, ..run::Options::default() })
 }
 
 /// One run as `--json` prints it. With several datacenters, the figures at the top are those of their WAN pool.
@@ -399,7 +419,7 @@ fn document(summary: &Summary<'_>) -> serde_json::Result<Value> {
         run["trace_hashes"] =
             pool.results.iter().map(|it| format!("{:016x}", it.trace_hash)).collect();
         run["replay"] = json!(missed.map(|seed| pool.replay_command(seed)));
-        run["report"] = json!([]);
+        (run["ended"], run["report"]) = (json!(pool.ending()), json!([]));
         if let Some(real) = &pool.real {
             (run["real"], run["trace_hashes"]) = (to_value(real)?, json!([]));
         }
@@ -408,6 +428,7 @@ fn document(summary: &Summary<'_>) -> serde_json::Result<Value> {
     let Summary { datacenters, wan, routes, .. } = summary;
     let mut run = of_pool(summary.root(), datacenters.iter().find_map(PoolSummary::first_miss))?;
     if wan.is_some() {
+        run["ended"] = json!(summary.ending());
         run["datacenters"] =
             datacenters.iter().map(|it| of_pool(it, it.first_miss())).collect::<Result<_, _>>()?;
     }
@@ -433,8 +454,11 @@ fn same_name(scenarios: &[Configured]) -> Option<&str> {
 fn save(
     configured: &Configured,
     summary: &Summary<'_>,
-    out: &Path,
+    args: &RunArgs,
+    program: &Program,
+    console: &mut Console,
 ) -> Result<Vec<PathBuf>, String> {
+    let out = &args.directory_of(&configured.spec.root().name);
     let configuration = configured.account.as_ref().map(Account::rows).unwrap_or_default();
     let mut files = report::save(summary, &configuration, out).map_err(|error| {
         format!("the report could not be written to {}: {error}", out.display())
@@ -442,5 +466,9 @@ fn save(
     let seeds = [(report::SEEDS.into(), seeds_csv(summary).into_bytes())];
     files.extend(folder::exchange(out, &seeds, &|_| false).map_err(|error| error.to_string())?);
     files.extend(capsules::write_rerun(configured, summary, out)?);
+    if args.history_csv {
+        let record = |seed| record(&configured.spec, seed, args, program);
+        files.extend(history_csv::write(summary, &record, out, console)?);
+    }
     Ok(files)
 }

@@ -1,6 +1,6 @@
 //! Expectations in words.
 
-use uwasa_sim_base::{PPM, percent, short_seconds};
+use uwasa_sim_base::{PPM, limit_text, percent, short_seconds};
 use uwasa_sim_engine::results::figure_bounds;
 use uwasa_sim_engine::results::words::{state_word, status_word};
 use uwasa_sim_scenario::{Expect, ExpectKind, NodeIndex, Scenario};
@@ -8,6 +8,10 @@ use uwasa_sim_scenario::{Expect, ExpectKind, NodeIndex, Scenario};
 /// What it means that a cluster is whole again. `oracle::Whole` looks for the moment.
 pub const WHOLE_AGAIN: &str = "Converged: every live member sees exactly the live members as alive, and none is declared failed later. The time counts from the \
     end of the last fault.";
+
+/// What `no_false_failures` demands. Wrong verdicts of the other two kinds do not miss it.
+pub const NO_FALSE_FAILURES: &str =
+    "no live, reachable node is declared dead, not counting pauses and late verdicts";
 
 /// Most nodes that are named one by one.
 const NAMES_SHOWN: usize = 3;
@@ -32,19 +36,19 @@ pub fn expectation_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
             };
             let whom = if scenario.coalesces(event) { "the handlers of " } else { "" };
             format!(
-                "{share}event \"{event}\" reaches {whom}{} of the nodes within {} s",
+                "{share}event \"{event}\" reaches {whom}{} of the nodes within {}",
                 percent(*coverage_ppm),
-                short_seconds(*within)
+                limit_text(*within)
             )
         }
         ExpectKind::Detected { node, state, coverage_ppm, within } => format!(
-            "{} of the others mark {} {} within {} s",
+            "{} of the others mark {} {} within {}",
             percent(*coverage_ppm),
             scenario.node_name(*node),
             state_word(Some(*state)),
-            short_seconds(*within)
+            limit_text(*within)
         ),
-        ExpectKind::NoFalseFailures => "no live, reachable node is declared dead".into(),
+        ExpectKind::NoFalseFailures => NO_FALSE_FAILURES.into(),
         ExpectKind::ConvergedBy { by } => {
             format!(
                 "at {} s every node sees exactly the live nodes as alive or suspect",
@@ -91,7 +95,7 @@ fn serf_in_words(scenario: &Scenario, kind: &ExpectKind) -> String {
                 .collect();
             let within = within.map_or_else(
                 || "before it ends".into(),
-                |within| format!("within {} s", short_seconds(within)),
+                |within| format!("within {}", limit_text(within)),
             );
             format!("query \"{query}\": {} {within}", parts.join(" and "))
         }

@@ -13,7 +13,11 @@ use crate::study::sweep::{Goal, Name};
 /// # Errors
 /// If a chart cannot be drawn.
 pub(crate) fn page(compared: &Compared, rerun: &Rerun) -> Result<String, ReportError> {
-    let title = format!("A and B over the same {}", counted(compared.seeds.len(), "seed"));
+    let title = format!(
+        "A and B over the same {}, {}",
+        counted(compared.seeds.len(), "seed"),
+        compared.agents()
+    );
     let mut page = begin(&title, &compared.findings());
     for (letter, side) in LETTERS.iter().zip(&compared.sides) {
         page.element("p class=\"legend\"", &format!("{letter}: {}", side.name));
@@ -26,7 +30,7 @@ pub(crate) fn page(compared: &Compared, rerun: &Rerun) -> Result<String, ReportE
     let of_figure = |name: &Name| {
         let [a, b] = series.each_ref().map(|all| all.iter().find(|it| it.name == *name));
         let sets = [(LETTERS[0], &a?.samples[..]), (LETTERS[1], &b?.samples[..])];
-        Some(Chart::over_seeds(&name.title(), a?.unit, None, &sets))
+        Some(Chart::over_seeds(&name.title(), name.metric.unit, None, &sets))
     };
     let charts = compared.largest(true).into_iter().filter_map(|it| of_figure(&it));
     section(&mut page, "Figures that differ most", &Vec::from_iter(charts))?;

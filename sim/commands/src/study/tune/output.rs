@@ -51,7 +51,8 @@ pub(crate) fn write(
 ) -> Result<Vec<PathBuf>, ReportError> {
     let mut files = Vec::from_iter(tuning.configuration().map(|it| (AGENT, it.file().0 + "\n")));
     files.extend(tuning.has_scenario().then(|| (SCENARIO, scenario(tuning))));
-    files.extend([(DOCUMENT, format!("{:#}\n", document(tuning))), (PAGE, page(tuning, rerun)?)]);
+    files.push((DOCUMENT, format!("{:#}\n", document(tuning))));
+    files.push((PAGE, page(tuning, &Vec::from_iter(files.iter().map(|it| it.0)), rerun)?));
     let files = Vec::from_iter(files.into_iter().map(|(name, it)| (name.into(), it.into_bytes())));
     let is_reused = out.join(DOCUMENT).exists() && foreign(out).is_empty();
     Ok(folder::exchange(out, &files, &|name| is_reused && OPTIONAL.contains(&name))?)
@@ -77,12 +78,13 @@ fn document(tuning: &Tuning<'_>) -> Json {
     let candidate = |it: &Candidate| {
         let changes = question.space.changes(&it.choice);
         let changes = Map::from_iter(changes.map(|(knob, value)| (knob.key.clone(), value.into())));
-        let goals = it.confirmation.as_ref().unwrap_or(&it.seen).goals.0.iter();
+        let goals = &it.confirmation.as_ref().unwrap_or(&it.seen).goals;
         json!({
             "changes": changes,
             "runs": it.seen.seeds.len(),
             "confirmation_seeds": it.confirmation.as_ref().map(|it| &it.seeds),
-            "goals": Json::from_iter(goals.map(Goal::json)),
+            "ended": goals.1,
+            "goals": Json::from_iter(goals.0.iter().map(Goal::json)),
         })
     };
     let words = |goals: Vec<&Goal>| Json::from_iter(goals.iter().map(|it| it.words.as_str()));
