@@ -76,7 +76,7 @@ pub use servers::{
     TrafficBound, Trigger, Verb, Watched, WritesAgain,
 };
 pub use short_names::short_names;
-pub use source::{Listing, Source};
+pub use source::{Listing, Source, seeds_value};
 pub use spec::Spec;
 pub use story::{Act, action_label, acts, fault_label, happenings, named, short};
 pub use units::{format_duration, parse_duration, parse_size};

@@ -54,7 +54,7 @@ impl Source<'_> {
 }
 
 /// Seeds as the value of the key `seeds`: `3`, `"5..9"` or `[9, 2]`.
-pub(crate) fn seeds_value(seeds: &[u64]) -> String {
+pub fn seeds_value(seeds: &[u64]) -> String {
     let is_range = seeds.windows(2).all(|pair| pair[0].checked_add(1) == Some(pair[1]));
     match (seeds.first(), seeds.last()) {
         (Some(1), Some(last)) if is_range => last.to_string(),

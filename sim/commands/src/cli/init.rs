@@ -1,5 +1,7 @@
 //! `sim init`: a scenario file to start from.
 
+mod members;
+
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
@@ -20,10 +22,13 @@ Examples:
       writes the same as staging.toml
   sim init zone-cut
       writes zone-cut.toml, a copy of that built-in scenario
+  serf members -format=json > members.json
+  sim init --members members.json --zone-key zone
+      writes cluster.toml, the scenario of that running cluster, for `sim rehearse`
 
 Exit codes:
   0  the file is written
-  2  the file exists, and is left as it is; or its directory does not exist
+  2  the file exists, and is left as it is; its directory does not exist; or a list is invalid
   3  system error";
 
 /// Arguments of `sim init`.
@@ -33,6 +38,8 @@ pub(super) struct InitArgs {
     /// Writes NAME.toml. If `sim list` shows this name, the file is a copy of that scenario
     #[arg(value_name = "NAME", default_value = "cluster")]
     name: String,
+    #[command(flatten)]
+    lists: members::Lists,
 }
 
 pub(super) fn init(args: &InitArgs, program: &Program, console: &mut Console) -> Exit {
@@ -43,12 +50,15 @@ pub(super) fn init(args: &InitArgs, program: &Program, console: &mut Console) ->
         return Exit::Input;
     }
     let file = PathBuf::from(format!("{stem}.toml"));
+    let Ok(own) = args.lists.scenario().map_err(|problem| console.errors(&problem)) else {
+        return Exit::Input;
+    };
     let (text, what) = match program.library.scenarios.iter().find(|it| it.0 == name) {
         Some((_, text)) => (*text, "a copy of the built-in scenario"),
         None => (TEMPLATE, "a scenario to start from"),
     };
     let path = file.display();
-    if let Err(error) = create(&file, text) {
+    if let Err(error) = create(&file, own.as_ref().map_or(text, |it| &it.text)) {
         let (exit, problem) = if file.symlink_metadata().is_ok() {
             (Exit::Input, "exists, and is left as it is: choose another name".into())
         } else if error.kind() == ErrorKind::NotFound {
@@ -58,6 +68,10 @@ pub(super) fn init(args: &InitArgs, program: &Program, console: &mut Console) ->
         };
         console.error(format!("{path}: {problem}"));
         return exit;
+    }
+    if let Some(own) = own {
+        own.announce(&file, console);
+        return Exit::Met;
     }
     console.line(format!("wrote {path}, {what}. Edit it, and run it:"));
     console.line(format!("  {}", Command::new("run", &file)));

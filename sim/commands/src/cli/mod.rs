@@ -19,6 +19,7 @@ mod picture_flags;
 pub mod play;
 mod progress;
 mod real;
+mod rehearse;
 mod replay;
 mod run;
 mod shrink;
@@ -65,6 +66,7 @@ struct Cli {
 
 const AFTER_HELP: &str = "\
 To begin, write a scenario with `sim init`, and run it with `sim run cluster.toml`.
+For a running cluster, use `sim init --members FILE`, and then `sim rehearse cluster.toml`.
 
 Exit codes:
   0  success
@@ -77,7 +79,7 @@ Exit codes:
 // The help lists the verbs in this order, which begins with the everyday ones.
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Write a scenario to start from, or a copy of a built-in one
+    /// Write a scenario: one to start from, a copy of a built-in one, or that of your running cluster
     Init(init::InitArgs),
     /// List the built-in and local scenarios by group, or those in a directory
     List(list::ListArgs),
@@ -85,6 +87,8 @@ enum Verb {
     Run(run::RunArgs),
     /// Explain one node's view of another, or a change of the Raft leader
     Why(why::WhyArgs),
+    /// Play the usual incidents on your cluster, with Uwasa's and with HashiCorp's behaviour
+    Rehearse(rehearse::RehearseArgs),
     /// Serve a page on which you watch and disturb a simulated cluster
     Play(play::PlayArgs),
     /// Run two scenarios over the same seeds and report the differences
@@ -166,6 +170,7 @@ impl Invocation {
         }
         let exit = match self.verb {
             Verb::Run(args) => run::run(&args, program, &mut console),
+            Verb::Rehearse(args) => rehearse::rehearse(&args, program, &mut console),
             Verb::Play(args) => play.expect("the page comes with the servers")(&args, &mut console),
             Verb::Validate(args) => validate::validate(&args, program, &mut console),
             Verb::Init(args) => init::init(&args, program, &mut console),

@@ -27,6 +27,7 @@ impl Invocation {
                     || self.is_capsule(&args.file)
             }
             Verb::Why(args) => self.is_for_servers(&args.source, &args.sets),
+            Verb::Rehearse(args) => self.is_for_servers(&args.file, &args.sets),
             Verb::Sweep(args) => !args.sets.config.is_empty() || self.sweeps_servers(args),
             Verb::Compare(args) => {
                 let side =

@@ -18,7 +18,7 @@ pub const SIGNALS: &str = "the scenario says who leaves";
 pub const WARM: &str = "the scenario starts warm";
 pub const UNUSED: &str = "the agent does not implement this";
 
-/// The keys that the files set, each either simulated or listed with a reason. It holds no values.
+/// The keys that the files set, each either simulated or listed with a reason.
 #[derive(Clone, Debug, Serialize)]
 pub struct Account {
     /// `serf` or `consul`.
@@ -30,6 +30,9 @@ pub struct Account {
     /// The scenario's settings that the agent's replace.
     pub(crate) replaced: Vec<String>,
     pub notes: Vec<String>,
+    /// `sim rehearse` needs this value, because the election timeout is the same for the multipliers 1 and 2.
+    #[serde(skip)]
+    pub raft_multiplier: Option<u64>,
 }
 
 /// Keys that have no meaning in a simulation, for one reason.
@@ -48,6 +51,7 @@ impl Account {
             not_simulated: Vec::new(),
             replaced: Vec::new(),
             notes: Vec::new(),
+            raft_multiplier: None,
         }
     }
 

@@ -50,6 +50,7 @@ pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Acc
     }
     if changes.has_servers() {
         set_servers(&raw, changes, &account)?;
+        account.raft_multiplier = Some(RaftConfig::read(&raw).multiplier);
         let mut agent = agent_table(&raw);
         services::translate((&raw, &documents), &mut agent, changes, &mut account)?;
         changes.set("agent", &agent);
