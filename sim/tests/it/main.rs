@@ -35,6 +35,7 @@ mod program;
 mod queries;
 mod recount;
 mod regressions;
+mod rehearse;
 mod repeats;
 mod sampled;
 // Lets its helpers unwrap, as tests may.

@@ -11,11 +11,15 @@ use crate::study::scenario_text::evenly;
 const SAMPLE: usize = 40;
 /// Coordinates are not accurate to less than this, and a link needs some delay.
 const STEP: Nanos = 10_000;
+/// A coordinate with a larger relative error says little.
+const ERROR_MAX: f64 = 0.5;
 
 /// One-way delays.
 pub(super) struct Latencies<'a> {
     /// The live hosts that have a coordinate.
     pub(super) hosts: usize,
+    /// Whether most of those hosts rate their own coordinate as unreliable, as they do soon after their start.
+    pub(super) are_uncertain: bool,
     /// The median of all links, for those that were not measured.
     pub(super) usual: Nanos,
     /// For each pair of zones, and each zone with itself, the median over the pairs of their hosts.
@@ -37,7 +41,9 @@ impl<'a> Latencies<'a> {
             }
         }
         let usual = median(links.iter().map(|it| it.1).collect())?;
-        Some(Self { hosts: zones.iter().map(|it| it.1.len()).sum(), usual, links })
+        let all = zones.iter().flat_map(|it| &it.1);
+        let (hosts, uncertain) = (all.clone().count(), all.filter(|it| it.error > ERROR_MAX).count());
+        Some(Self { hosts, are_uncertain: 2 * uncertain > hosts, usual, links })
     }
 }
 

@@ -103,12 +103,15 @@ impl Census<'_> {
         text
     }
 
-    fn network(&self, Latencies { hosts, usual, links }: &Latencies<'_>) -> String {
+    fn network(&self, Latencies { hosts, are_uncertain, usual, links }: &Latencies<'_>) -> String {
         let mut text = format!(
             "\n# Measured: one-way latencies, as half of the median round trip between the coordinates of {}.\n\
              # Assumed: they never vary, and no packet is lost.\n",
             counted(*hosts, "host")
         );
+        if *are_uncertain {
+            text += "# Most agents rate their coordinate as more than 50 % off, so check these values with `ping`.\n";
+        }
         text += &pair("network", table([("latency", format_duration(*usual).into())]));
         if self.zones.len() > 1 {
             text += "# Zones without a link here lack coordinates, and get the latency above, which is the median of the links.\n";
