@@ -130,7 +130,7 @@ impl<'a> Cluster<'a> {
     pub(super) fn text(&self, column: Column, newcomers: Option<Newcomers>) -> String {
         let mut text = self.hosts_text(newcomers);
         text += &self.servers_text(column);
-        text += &pair("config", self.config(column));
+        text.extend(Some(self.config(column)).filter(|it| !it.is_empty()).map(|it| pair("config", it)));
         for (key, value) in KEPT.iter().filter_map(|key| Some((key, self.document.get(*key)?))) {
             text += &pair(key, value.clone());
         }
@@ -177,12 +177,12 @@ impl<'a> Cluster<'a> {
         self.zones.iter().map(region).collect()
     }
 
-    /// The tags of the median host, with stand-ins for their values, which may be secrets. `consul` sets its own tags.
+    /// The tags of the median host, with stand-ins for their values, which may be secrets.
     fn tags(&self) -> Option<Value> {
         let bytes = |tags: &&Tags| tags.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
         let mut all = Vec::from_iter(self.scenario.members().iter().map(|it| &it.tags));
         all.order_by_key(bytes);
-        let median = Some(all[all.len() / 2]).filter(|it| !it.is_empty() && self.servers() == 0)?;
+        let median = Some(all[all.len() / 2]).filter(|it| !it.is_empty())?;
         let tags = median.iter().enumerate();
         let tags = tags.map(|(at, (name, value))| (name.to_owned(), stand_in(value.len(), at).into()));
         Some(Table::from_iter(tags).into())
@@ -200,9 +200,13 @@ impl<'a> Cluster<'a> {
 
     fn config(&self, column: Column) -> Table {
         let mut config = self.document.get("config").and_then(Value::as_table).cloned().unwrap_or_default();
-        let is_serf = column == Column::HashiCorp;
-        config.insert("rules".into(), if is_serf { "serf" } else { "uwasa" }.into());
-        if is_serf {
+        config.remove("rules");
+        if self.servers() > 0 {
+            // A `consul` agent always remembers the members in its data directory.
+            config.entry("snapshot").or_insert_with(|| true.into());
+        }
+        if column == Column::HashiCorp {
+            config.insert("rules".into(), "serf".into());
             // A switch that the scenario names would override `rules`.
             let switches = serde_json::json!(StateRules::serf());
             config.retain(|key, _| switches.get(key).is_none());
