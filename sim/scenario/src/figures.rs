@@ -98,6 +98,7 @@ table! {
         MEMBERS_MISSING: "members_missing", Mean, "Live members missing from the average list, at worst", PLACED;
         OWN_NOTICE: "own_notice_at", Seconds, "First report of a mass failure", PLACED;
         FORMED_AT: "formed_at", Seconds, "Time until the cluster had formed", PLACED;
+        ARRIVALS_LISTED: "arrivals_listed", Seconds, "Time to converge after the last arrival", PLACED;
         ENDED_CONVERGED: "ended_converged", Count, "Converged at the end", PLACED, MORE;
         ENDED_SPLIT: "ended_split", Count, "Still split at the end", PLACED;
         ENDED_WITH_LEADER: "ended_with_leader", Count, "A leader at the end", PLACED, MORE;

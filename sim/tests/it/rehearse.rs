@@ -45,13 +45,15 @@ fn serf_list(dir: &Path, tags: &[Value]) {
 
 fn cluster(test: &str, keys: &str) -> PathBuf {
     let dir = folder(test);
-    fs::write(dir.join("c.toml"), format!("title = 't'\nduration = '1m'\n{keys}")).expect("a scenario");
+    fs::write(dir.join("c.toml"), format!("title = 't'\nduration = '1m'\n{keys}"))
+        .expect("a scenario");
     dir
 }
 
 fn incidents(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir.join("out/incidents")).expect("the incidents");
-    let mut names = Vec::from_iter(entries.flatten().map(|it| it.file_name().to_string_lossy().into_owned()));
+    let mut names =
+        Vec::from_iter(entries.flatten().map(|it| it.file_name().to_string_lossy().into_owned()));
     names.sort();
     names
 }
@@ -75,7 +77,16 @@ fn the_lists_of_both_consuls_give_the_servers_and_their_zones() {
     let dir = folder("members-consul");
     let (nodes, places) = (sample("consul-1.8.7-nodes"), sample("consul-1.8.7-coordinates"));
     for list in ["consul-1.8.7", "uwasa-consul-members"] {
-        let flags = ["--members", &sample(list), "--nodes", &nodes, "--coordinates", &places, "--zone-key", "zone"];
+        let flags = [
+            "--members",
+            &sample(list),
+            "--nodes",
+            &nodes,
+            "--coordinates",
+            &places,
+            "--zone-key",
+            "zone",
+        ];
         output(&dir, &[&["init", list][..], &flags].concat());
         let written = read(dir.join(format!("{list}.toml")));
         let spec = Spec::of(&written);
@@ -117,7 +128,8 @@ fn hosts_without_the_tag_get_a_zone_and_an_address_in_a_tags_name_is_replaced() 
 #[test]
 fn a_list_that_makes_no_scenario_is_refused_with_its_cause() {
     let dir = folder("members-refused");
-    let (serf, consul, places) = (sample("serf-0.9.4"), sample("consul-1.8.7"), sample("consul-1.8.7-coordinates"));
+    let (serf, consul, places) =
+        (sample("serf-0.9.4"), sample("consul-1.8.7"), sample("consul-1.8.7-coordinates"));
     let server = |name, status| json!({ "Name": name, "Status": status, "Tags": { "role": "consul", "dc": "dc1" } });
     let client = json!({ "Name": "c", "Status": 1, "Tags": { "role": "node", "dc": "dc1" } });
     for (list, cause) in [
@@ -157,18 +169,25 @@ fn one_host_makes_a_scenario_but_no_rehearsal() {
 
 #[test]
 fn the_file_of_an_incident_gives_its_cell_and_equal_zones_are_played_once() {
-    let dir = cluster("rehearse-gossip", "nodes = 9\nregions = ['a', 'b', 'c']\nfault = [{ at = '1s', crash = 'a' }]");
+    let dir = cluster(
+        "rehearse-gossip",
+        "nodes = 9\nregions = ['a', 'b', 'c']\nfault = [{ at = '1s', crash = 'a' }]",
+    );
     let screen = output(&dir, &REHEARSE);
-    assert!(screen.contains("zone a, b or c cut off") && !screen.contains("no data"), "{screen}");
+    assert!(screen.contains("zone a +2 cut off") && !screen.contains("no data"), "{screen}");
     assert_eq!(incidents(&dir).len(), 2 * 7);
     let table = read(dir.join("out/table.csv"));
     for file in ["join", "join-hashicorp"] {
         let file = format!("incidents/{file}.toml");
         let cell = table.lines().find(|it| it.ends_with(&file)).unwrap().split(',').nth(6).unwrap();
         output(&dir, &["run", &format!("out/{file}"), "--out", "again"]);
-        let seeds = read(dir.join(file.replace("incidents", "again").replace(".toml", "/seeds.csv")));
+        let seeds =
+            read(dir.join(file.replace("incidents", "again").replace(".toml", "/seeds.csv")));
         let [head, values] = [0, 1].map(|line| seeds.lines().nth(line).unwrap().split(','));
-        assert_eq!(head.zip(values).find(|it| it.0.starts_with("arrivals_listed")).unwrap().1, cell);
+        assert_eq!(
+            head.zip(values).find(|it| it.0.starts_with("arrivals_listed")).unwrap().1,
+            cell
+        );
         assert!(cell.parse::<f64>().unwrap() > 0.0);
     }
     // The incidents of zones that are gone must not stay behind, but the user's files do.
@@ -180,34 +199,61 @@ fn the_file_of_an_incident_gives_its_cell_and_equal_zones_are_played_once() {
 #[test]
 fn the_zone_with_the_quorum_comes_first_and_no_secret_is_written() {
     const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
-    let dir = cluster("rehearse-servers", "nodes = 5\nservers = 3\nregions = ['east', { name = 'west', nodes = 'host2..host4' }]");
+    let dir = cluster(
+        "rehearse-servers",
+        "nodes = 5\nservers = 3\nregions = ['east', { name = 'west', nodes = 'host2..host4' }]",
+    );
     let config = json!({ "encrypt": KEY, "acl": { "tokens": { "agent": "s3cret" } }, "performance": { "raft_multiplier": 2 } });
     fs::write(dir.join("consul.json"), config.to_string()).unwrap();
     let screen = output(&dir, &[&REHEARSE[..], &["--config-file", "consul.json"]].concat());
     let lines = Vec::from_iter(screen.lines());
     assert_eq!(lines[1], "The loss of zone west takes the quorum, with 2 of 3 servers.");
-    assert!(lines[2].contains("(2 s)") && lines[5].starts_with("zone west lost for good"), "{screen}");
+    assert!(
+        lines[2].contains("(2 s)") && lines[5].starts_with("zone west lost for good"),
+        "{screen}"
+    );
     assert_eq!(screen.matches("no leader").count(), 1, "{screen}");
     assert!(lines.len() < 24 && lines.iter().all(|it| it.chars().count() <= 100), "{screen}");
-    for name in incidents(&dir).iter().map(|it| format!("incidents/{it}")).chain(["report.html".into()]) {
+    for name in
+        incidents(&dir).iter().map(|it| format!("incidents/{it}")).chain(["report.html".into()])
+    {
         let written = read(dir.join("out").join(&name));
         assert!(!written.contains(KEY) && !written.contains("s3cret"), "{name}");
     }
-    let [own, other] = ["", "-hashicorp"].map(|it| Spec::of(&read(dir.join(format!("out/incidents/quiet{it}.toml")))));
-    assert_eq!([&own, &other].map(|it| it.root().servers().unwrap().election), [500_000_000, 2_000_000_000]);
+    let [own, other] = ["", "-hashicorp"]
+        .map(|it| Spec::of(&read(dir.join(format!("out/incidents/quiet{it}.toml")))));
+    assert_eq!(
+        [&own, &other].map(|it| it.root().servers().unwrap().election),
+        [500_000_000, 2_000_000_000]
+    );
     assert_eq!([&own, &other].map(|it| it.root().config.rules().verify_deaths), [true, false]);
 }
 
 #[test]
 fn many_zones_with_odd_names_stay_text_and_fit_on_one_screen() {
-    let names = ["=1+1", "<b>&", "../up", "host1", "*", "50%", "a\"b,c", "a-zone-with-a-very-long-name-indeed-1a"];
+    let names = [
+        "=1+1",
+        "<b>&",
+        "../up",
+        "host1",
+        "*",
+        "50%",
+        "a\"b,c",
+        "a-zone-with-a-very-long-name-indeed-1a",
+    ];
     // Zones of different sizes are not alike.
-    let hosts = names.iter().zip(1..).flat_map(|(name, size)| vec![json!({ "zone": name, "token": "s3cret" }); size]);
+    let hosts = names
+        .iter()
+        .zip(1..)
+        .flat_map(|(name, size)| vec![json!({ "zone": name, "token": "s3cret" }); size]);
     let dir = folder("rehearse-names");
     serf_list(&dir, &Vec::from_iter(hosts));
     output(&dir, &["init", "c", "--members", "m.json", "--zone-key", "zone"]);
     let screen = output(&dir, &[&REHEARSE[..], &["--set", "nodes.tags.token=s3cret"]].concat());
-    assert!(screen.lines().count() < 24 && screen.lines().all(|it| it.chars().count() <= 100), "{screen}");
+    assert!(
+        screen.lines().count() < 24 && screen.lines().all(|it| it.chars().count() <= 100),
+        "{screen}"
+    );
     assert!(screen.contains("-1a cut off") && screen.contains("--verbose shows"), "{screen}");
     let files = incidents(&dir);
     assert_eq!(files.len(), 2 * (6 + names.len()));
@@ -217,9 +263,17 @@ fn many_zones_with_odd_names_stay_text_and_fit_on_one_screen() {
         assert!(!written.contains("s3cret"), "{name}");
         let spec = Spec::of(&written);
         if let Some(zone) = name.strip_prefix("zone-").and_then(|it| it[..1].parse::<u16>().ok()) {
-            let hosts = Vec::from_iter((0..).zip(spec.root().members()).filter(|it| it.1.region + 1 == zone).map(|it| it.0));
+            let hosts = Vec::from_iter(
+                (0..)
+                    .zip(spec.root().members())
+                    .filter(|it| it.1.region + 1 == zone)
+                    .map(|it| it.0),
+            );
             let cut = spec.root().fault_kinds().next();
-            assert!(matches!(cut, Some(FaultKind::Partition { groups, .. }) if groups.contains(&hosts)), "{name}");
+            assert!(
+                matches!(cut, Some(FaultKind::Partition { groups, .. }) if groups.contains(&hosts)),
+                "{name}"
+            );
         }
     }
     let page = read(dir.join("out/report.html"));

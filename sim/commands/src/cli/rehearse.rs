@@ -68,13 +68,20 @@ pub(super) struct RehearseArgs {
 }
 
 pub(super) fn rehearse(args: &RehearseArgs, program: &Program, console: &mut Console) -> Exit {
-    let Some(loaded) = super::load_all(std::slice::from_ref(&args.file), &args.sets, program, console) else {
+    let Some(loaded) =
+        super::load_all(std::slice::from_ref(&args.file), &args.sets, program, console)
+    else {
         return Exit::Input;
     };
     play(&loaded[0], args, program, console).unwrap_or_else(|exit| exit)
 }
 
-fn play(configured: &Configured, args: &RehearseArgs, program: &Program, console: &mut Console) -> Result<Exit, Exit> {
+fn play(
+    configured: &Configured,
+    args: &RehearseArgs,
+    program: &Program,
+    console: &mut Console,
+) -> Result<Exit, Exit> {
     let scenario = configured.spec.root();
     let cluster = Cluster::new(configured).map_err(|problem| {
         console.error(format!("{}: {problem}", scenario.file.display()));
@@ -82,7 +89,10 @@ fn play(configured: &Configured, args: &RehearseArgs, program: &Program, console
     })?;
     let usual = SEEDS.iter().find(|it| cluster.hosts() <= it.0).map_or(1, |it| it.1);
     let seeds = args.seeds.as_ref().map_or_else(|| (1..=usual).collect(), |it| it.0.clone());
-    let out = args.out.clone().unwrap_or_else(|| Path::new("reports").join(format!("rehearse-{}", scenario.name)));
+    let out = args
+        .out
+        .clone()
+        .unwrap_or_else(|| Path::new("reports").join(format!("rehearse-{}", scenario.name)));
     let incidents = rehearsal::incidents(&cluster);
     let specs = specs(&cluster, &incidents, &seeds, &out, console)?;
     folder::check(&out.join(INCIDENTS)).map_err(|error| failed(&error, console))?;
@@ -101,25 +111,43 @@ fn failed(error: &dyn std::fmt::Display, console: &mut Console) -> Exit {
 }
 
 /// The scenario of each incident for each column, parsed from the text that the user gets.
-fn specs(cluster: &Cluster<'_>, incidents: &[Incident], seeds: &[u64], out: &Path, console: &mut Console) -> Result<Vec<Spec>, Exit> {
+fn specs(
+    cluster: &Cluster<'_>,
+    incidents: &[Incident],
+    seeds: &[u64],
+    out: &Path,
+    console: &mut Console,
+) -> Result<Vec<Spec>, Exit> {
     let mut all = Vec::new();
-    for (incident, column) in incidents.iter().flat_map(|it| Column::ALL.map(|column| (it, column))) {
+    for (incident, column) in incidents.iter().flat_map(|it| Column::ALL.map(|column| (it, column)))
+    {
         let file = out.join(INCIDENTS).join(incident.file_name(column));
-        all.push(Spec::parse(&incident.scenario(cluster, column, seeds), &file, &[]).map_err(|errors| {
-            console.error(format!("\"{}\" cannot be played on this cluster:", incident.label()));
-            console.errors(&errors.to_string());
-            Exit::Input
-        })?);
+        all.push(Spec::parse(&incident.scenario(cluster, column, seeds), &file, &[]).map_err(
+            |errors| {
+                console
+                    .error(format!("\"{}\" cannot be played on this cluster:", incident.label()));
+                console.errors(&errors.to_string());
+                Exit::Input
+            },
+        )?);
     }
     Ok(all)
 }
 
 /// For each seed that has finished in all scenarios, what each of them has shown.
-fn run(specs: &[Spec], seeds: &[u64], args: &RehearseArgs, program: &Program, console: &mut Console) -> Result<Vec<Vec<Seen>>, Exit> {
-    let size = specs.iter().map(Footprint::of).max_by_key(|it| it.bytes).expect("there are incidents");
+fn run(
+    specs: &[Spec],
+    seeds: &[u64],
+    args: &RehearseArgs,
+    program: &Program,
+    console: &mut Console,
+) -> Result<Vec<Vec<Seen>>, Exit> {
+    let size =
+        specs.iter().map(Footprint::of).max_by_key(|it| it.bytes).expect("there are incidents");
     let _watch = memory::admit(size, specs.iter().map(least_bytes).max().unwrap_or(0), console)?;
     // Seed by seed, so that an interrupt leaves whole tables.
-    let runs = Vec::from_iter(seeds.iter().flat_map(|seed| specs.iter().map(move |spec| (spec, *seed))));
+    let runs =
+        Vec::from_iter(seeds.iter().flat_map(|seed| specs.iter().map(move |spec| (spec, *seed))));
     let jobs = size.jobs(runs.len(), args.jobs);
     if let Some(limited) = jobs.limited.filter(|_| !args.quiet) {
         console.error(limited);
@@ -133,7 +161,8 @@ fn run(specs: &[Spec], seeds: &[u64], args: &RehearseArgs, program: &Program, co
         };
         parallel::pool(jobs.count)?.install(|| parallel::map(&runs, &one)).into_iter().collect()
     };
-    let all = progress::shown_work(work, args.quiet, &stop, run_all).map_err(|error| failed(&error, console))?;
+    let all = progress::shown_work(work, args.quiet, &stop, run_all)
+        .map_err(|error| failed(&error, console))?;
     let mut all = all.into_iter();
     let of_seeds = seeds.iter().map(|_| Vec::from_iter(all.by_ref().take(specs.len()).flatten()));
     let whole = Vec::from_iter(of_seeds.filter(|it| it.len() == specs.len()));
@@ -144,14 +173,28 @@ fn run(specs: &[Spec], seeds: &[u64], args: &RehearseArgs, program: &Program, co
 }
 
 /// Writes the incidents, the page and the CSV file, and returns the path of the page.
-fn write(rehearsal: &Rehearsal<'_>, configured: &Configured, specs: &[Spec], out: &Path) -> Result<PathBuf, folder::Unwritable> {
-    let file = |spec: &Spec| (format!("{}.toml", spec.root().name), spec.root().text.clone().into_bytes());
-    folder::exchange(&out.join(INCIDENTS), &Vec::from_iter(specs.iter().map(file)), &rehearsal::is_incident_file)?;
+fn write(
+    rehearsal: &Rehearsal<'_>,
+    configured: &Configured,
+    specs: &[Spec],
+    out: &Path,
+) -> Result<PathBuf, folder::Unwritable> {
+    let file =
+        |spec: &Spec| (format!("{}.toml", spec.root().name), spec.root().text.clone().into_bytes());
+    folder::exchange(
+        &out.join(INCIDENTS),
+        &Vec::from_iter(specs.iter().map(file)),
+        &rehearsal::is_incident_file,
+    )?;
     let rerun = Rerun::new([configured.spec.root().source()], &rehearsal.seeds, |[source]| {
         Command::of("rehearse", source).seeds(&rehearsal.seeds)
     });
     let configuration = configured.account.as_ref().map(Account::rows).unwrap_or_default();
     let files = [(PAGE, rehearsal.page(&rerun, &configuration)), ("table.csv", rehearsal.csv())];
-    folder::exchange(out, &files.map(|(name, text)| (name.to_owned(), text.into_bytes())), &|_| false)?;
+    folder::exchange(
+        out,
+        &files.map(|(name, text)| (name.to_owned(), text.into_bytes())),
+        &|_| false,
+    )?;
     Ok(out.join(PAGE))
 }

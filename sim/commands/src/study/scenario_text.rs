@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 /// `key = value` on a line of its own. A list of tables gets a line for each table.
 pub(super) fn pair(key: &str, value: impl Into<Value>) -> String {
     let value = value.into();
-    match value.as_array() {
+    match value.as_array().map(Vec::as_slice) {
         Some(tables @ [Value::Table(_), _, ..]) => {
             let lines = String::from_iter(tables.iter().map(|it| format!("  {},\n", inline(it))));
             format!("{key} = [\n{lines}]\n")

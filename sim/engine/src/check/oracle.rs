@@ -81,9 +81,9 @@ pub struct Scalars {
     pub(crate) converged_at: Option<Nanos>,
     /// The end of the last fault that this seed has drawn.
     pub(crate) last_fault: Option<Nanos>,
-    /// When all live members first saw exactly each other, and whether they do at the end.
+    /// When all live members first saw exactly each other, and since when they do so at the end.
     pub(crate) formed_at: Option<Nanos>,
-    pub(crate) ends_exact: bool,
+    pub(crate) exact_since: Option<Nanos>,
     /// The most failed members that one live node lists at the end.
     pub(crate) failed_listed: usize,
     pub(crate) cross_zone_bytes: u64,
@@ -577,7 +577,7 @@ impl Oracle {
             members.filter(|it| self.matrix.live().contains(it.0)).filter_map(|it| it.1.as_ref());
         Scalars {
             converged_at: self.converged_at(),
-            ends_exact: self.exact_since.is_some(),
+            exact_since: self.exact_since,
             failed_listed: live.map(|it| it.info().failed).max().unwrap_or(0),
             ..self.scalars
         }

@@ -158,7 +158,13 @@ fn add_ending(own: &mut Part, pool: &Scenario, run: &SeedResult) {
     own.add(CONVERGED_AT, time(run.converged_at));
     own.add(LAST_FAULT, known(last_fault.map(seconds)));
     own.add(RECOVERY, recovery);
-    let is_exact = run.scalars.ends_exact;
+    let exact_since = run.scalars.exact_since;
+    let arrived = pool.arrivals.values().max().filter(|_| pool.fault_kinds().next().is_none());
+    own.add_some(
+        ARRIVALS_LISTED,
+        arrived.map(|at| time(exact_since.map(|it| it.saturating_sub(*at)))),
+    );
+    let is_exact = exact_since.is_some();
     let is_split = splits(run).last().is_some_and(|it| {
         it.has_sides && (!is_repaired(it, pool) || it.progress.merged.is_none() && !is_exact)
     });

@@ -61,7 +61,9 @@ impl Own {
         for note in &self.notes {
             console.prose(note);
         }
-        console.prose("Its comments say what was measured and what was assumed. Play incidents on it:");
+        console.prose(
+            "Its comments say what was measured and what was assumed. Play incidents on it:",
+        );
         console.line(format!("  {}", Command::new("rehearse", file)));
     }
 }

@@ -31,9 +31,10 @@ impl<'a> Latencies<'a> {
     pub(super) fn new(census: &'a Census<'_>, coordinates: &Coordinates) -> Option<Self> {
         let place = |host: &usize| coordinates.of(&census.hosts[*host].name);
         let zones = census.zones.iter();
-        let zones = Vec::from_iter(
-            zones.map(|(name, hosts)| (name.as_str(), Vec::from_iter(hosts.iter().filter_map(place)))),
-        );
+        let zones =
+            Vec::from_iter(zones.map(|(name, hosts)| {
+                (name.as_str(), Vec::from_iter(hosts.iter().filter_map(place)))
+            }));
         let mut links = Vec::new();
         for (position, (from, one)) in zones.iter().enumerate() {
             for (to, other) in &zones[position..] {
@@ -42,7 +43,8 @@ impl<'a> Latencies<'a> {
         }
         let usual = median(links.iter().map(|it| it.1).collect())?;
         let all = zones.iter().flat_map(|it| &it.1);
-        let (hosts, uncertain) = (all.clone().count(), all.filter(|it| it.error > ERROR_MAX).count());
+        let (hosts, uncertain) =
+            (all.clone().count(), all.filter(|it| it.error > ERROR_MAX).count());
         Some(Self { hosts, are_uncertain: 2 * uncertain > hosts, usual, links })
     }
 }

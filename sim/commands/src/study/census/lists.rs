@@ -32,7 +32,8 @@ impl Member {
     }
 
     fn status(&self) -> Option<&'static str> {
-        let is_named = |(number, word): &(u64, &str)| self.status == *number || self.status == *word;
+        let is_named =
+            |(number, word): &(u64, &str)| self.status == *number || self.status == *word;
         (0..).zip(STATUSES).find(is_named).map(|(_, word)| word)
     }
 
@@ -52,7 +53,9 @@ impl Member {
 
     /// The address without its port.
     pub(super) fn ip(&self) -> String {
-        self.addr.parse::<std::net::SocketAddr>().map_or(self.addr.clone(), |it| it.ip().to_string())
+        self.addr
+            .parse::<std::net::SocketAddr>()
+            .map_or(self.addr.clone(), |it| it.ip().to_string())
     }
 }
 

@@ -76,7 +76,8 @@ impl Census<'_> {
             |name: &str| addresses.iter().any(|it| !it.is_empty() && name.contains(it));
         let replaced = tags.iter().enumerate().map(|(position, (name, value))| {
             let is_kept = !has_address(name) && !name.contains(char::is_control);
-            let name = if is_kept { name.clone() } else { stand_in(name.len(), tags.len() + position) };
+            let name =
+                if is_kept { name.clone() } else { stand_in(name.len(), tags.len() + position) };
             (name, stand_in(value.len(), position).into())
         });
         Table::from_iter(replaced).into()

@@ -64,13 +64,16 @@ impl<'a> Cluster<'a> {
         let scenario = spec.root();
         let document = scenario.source().document();
         // The hosts that `churn` adds only replace others.
-        let hosts = document.get("nodes").and_then(written_count).unwrap_or(scenario.members().len());
+        let hosts =
+            document.get("nodes").and_then(written_count).unwrap_or(scenario.members().len());
         if hosts < 2 {
             return Err("has one host, and an incident needs another that notices it: add hosts, as with --set nodes=5".into());
         }
         let zones = Zone::all(scenario, hosts);
         let names = scenario.members().iter().map(|it| &it.name);
-        if scenario.servers.is_some() && names.chain(&scenario.network.regions).any(|it| it == "leader") {
+        if scenario.servers.is_some()
+            && names.chain(&scenario.network.regions).any(|it| it == "leader")
+        {
             return Err("has a host or a zone named \"leader\", which hides the Raft leader from faults: rename it".into());
         }
         let raft_multiplier = account.as_ref().and_then(|it| it.raft_multiplier);
@@ -101,7 +104,8 @@ impl<'a> Cluster<'a> {
     /// `usual`, or more if the probes are slower than with the default settings.
     pub(super) fn stretched(&self, usual: Nanos) -> Nanos {
         let config = &self.scenario.config;
-        let round = duration_nanos(config.probe_interval).saturating_mul(config.suspicion_mult.into());
+        let round =
+            duration_nanos(config.probe_interval).saturating_mul(config.suspicion_mult.into());
         usual.saturating_mul(round.div_ceil(4 * SECOND).max(1))
     }
 
@@ -130,7 +134,9 @@ impl<'a> Cluster<'a> {
     pub(super) fn text(&self, column: Column, newcomers: Option<Newcomers>) -> String {
         let mut text = self.hosts_text(newcomers);
         text += &self.servers_text(column);
-        text.extend(Some(self.config(column)).filter(|it| !it.is_empty()).map(|it| pair("config", it)));
+        text.extend(
+            Some(self.config(column)).filter(|it| !it.is_empty()).map(|it| pair("config", it)),
+        );
         for (key, value) in KEPT.iter().filter_map(|key| Some((key, self.document.get(*key)?))) {
             text += &pair(key, value.clone());
         }
@@ -156,7 +162,8 @@ impl<'a> Cluster<'a> {
         let mut blocks = Vec::new();
         for (hosts, at) in [(0..known, None)].into_iter().chain(arrivals) {
             let keys = [("at", at.map(Value::from)), ("tags", self.tags())];
-            let mut block = Table::from_iter(keys.into_iter().filter_map(|(key, it)| Some((key.into(), it?))));
+            let mut block =
+                Table::from_iter(keys.into_iter().filter_map(|(key, it)| Some((key.into(), it?))));
             if !block.is_empty() {
                 block.insert("nodes".into(), self.select(hosts));
                 blocks.push(block);
@@ -167,7 +174,9 @@ impl<'a> Cluster<'a> {
 
     /// Each zone gets a share of the newcomers that corresponds to its size.
     fn regions(&self, added: usize) -> Vec<Value> {
-        let places = Vec::from_iter(self.zones.iter().flat_map(|zone| zone.hosts.iter().map(move |_| &zone.name)));
+        let places = Vec::from_iter(
+            self.zones.iter().flat_map(|zone| zone.hosts.iter().map(move |_| &zone.name)),
+        );
         let region = |zone: &Zone| {
             let newcomers = (self.hosts()..).zip(evenly(&places, added));
             let own = newcomers.filter(|(_, name)| ***name == zone.name).map(|(host, _)| host);
@@ -179,12 +188,14 @@ impl<'a> Cluster<'a> {
 
     /// The tags of the median host, with stand-ins for their values, which may be secrets.
     fn tags(&self) -> Option<Value> {
-        let bytes = |tags: &&Tags| tags.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
+        let bytes =
+            |tags: &&Tags| tags.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
         let mut all = Vec::from_iter(self.scenario.members().iter().map(|it| &it.tags));
         all.order_by_key(bytes);
         let median = Some(all[all.len() / 2]).filter(|it| !it.is_empty())?;
         let tags = median.iter().enumerate();
-        let tags = tags.map(|(at, (name, value))| (name.to_owned(), stand_in(value.len(), at).into()));
+        let tags =
+            tags.map(|(at, (name, value))| (name.to_owned(), stand_in(value.len(), at).into()));
         Some(Table::from_iter(tags).into())
     }
 
@@ -199,7 +210,8 @@ impl<'a> Cluster<'a> {
     }
 
     fn config(&self, column: Column) -> Table {
-        let mut config = self.document.get("config").and_then(Value::as_table).cloned().unwrap_or_default();
+        let mut config =
+            self.document.get("config").and_then(Value::as_table).cloned().unwrap_or_default();
         config.remove("rules");
         if self.servers() > 0 {
             // A `consul` agent always remembers the members in its data directory.

@@ -98,7 +98,8 @@ impl Incident {
 
     pub(crate) fn scenario(&self, cluster: &Cluster<'_>, column: Column, seeds: &[u64]) -> String {
         let label = self.label_with(self.zones.first().map_or("", String::as_str));
-        let behaviour = if column == Column::HashiCorp { ", with HashiCorp's behaviour" } else { "" };
+        let behaviour =
+            if column == Column::HashiCorp { ", with HashiCorp's behaviour" } else { "" };
         let mut text = String::from(
             "# Written by `sim rehearse`, which replaces this file the next time. Edit a copy, and run it with `sim run`.\n\n",
         );
@@ -110,14 +111,16 @@ impl Incident {
                 text += &pair(key, blocks.clone());
             }
         }
-        text + "\n# The cluster. The values of tags and the gossip keys are stand-ins.\n" + &cluster.text(column, self.newcomers)
+        text + "\n# The cluster. The values of tags and the gossip keys are stand-ins.\n"
+            + &cluster.text(column, self.newcomers)
     }
 }
 
 /// The incidents that can happen to this cluster, in the order of the table.
 pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Incident> {
     let groups = if cluster.zones.len() > 1 { zones::alike(&cluster.zones) } else { Vec::new() };
-    let mut all = vec![quiet(cluster), event(cluster), crash(cluster), pause(cluster), join(cluster)];
+    let mut all =
+        vec![quiet(cluster), event(cluster), crash(cluster), pause(cluster), join(cluster)];
     all.push(rolling_restart(cluster));
     all.extend(groups.iter().map(|it| zone_cut(cluster, it)));
     if cluster.servers() > 0 {
@@ -131,7 +134,9 @@ pub(crate) fn all(cluster: &Cluster<'_>) -> Vec<Incident> {
 pub(crate) fn is_incident_file(name: &str) -> bool {
     let stem = name.strip_suffix(".toml").unwrap_or_default();
     let stem = stem.strip_suffix("-hashicorp").unwrap_or(stem);
-    let is_zone = stem.strip_prefix("zone-").is_some_and(|it| it.starts_with(|first: char| first.is_ascii_digit()));
+    let is_zone = stem
+        .strip_prefix("zone-")
+        .is_some_and(|it| it.starts_with(|first: char| first.is_ascii_digit()));
     stem == "leader-crash" || is_zone && (stem.ends_with("-cut") || stem.ends_with("-lost"))
 }
 
@@ -146,13 +151,16 @@ fn quiet(cluster: &Cluster<'_>) -> Incident {
 }
 
 fn event(cluster: &Cluster<'_>) -> Incident {
-    let it = Incident::new("event", "an event at 10 % loss", cluster.stretched(MINUTE), &ask::EVENT);
+    let it =
+        Incident::new("event", "an event at 10 % loss", cluster.stretched(MINUTE), &ask::EVENT);
     let work = vec![table([("at", time(BEGIN + SECOND)), ("event", "deploy".into())])];
-    Incident { work, duration: it.duration + SECOND, ..it }.with([("degrade", table([("loss", 0.1.into())]))])
+    Incident { work, duration: it.duration + SECOND, ..it }
+        .with([("degrade", table([("loss", 0.1.into())]))])
 }
 
 fn crash(cluster: &Cluster<'_>) -> Incident {
-    Incident::new("crash", "a host crashes", cluster.stretched(MINUTE), &ask::CRASH).with([("crash", 1.into())])
+    Incident::new("crash", "a host crashes", cluster.stretched(MINUTE), &ask::CRASH)
+        .with([("crash", 1.into())])
 }
 
 fn pause(cluster: &Cluster<'_>) -> Incident {
@@ -171,14 +179,25 @@ fn join(cluster: &Cluster<'_>) -> Incident {
 /// The clients reboot in turn within a minute. Meanwhile the servers do, each after the cluster has had time to elect a leader.
 fn rolling_restart(cluster: &Cluster<'_>) -> Incident {
     let (servers, hosts) = (cluster.servers(), cluster.hosts());
-    let mut it = Incident::new("rolling-restart", "a rolling restart", cluster.stretched(MINUTE / 2), &ask::FLAPS);
+    let mut it = Incident::new(
+        "rolling-restart",
+        "a rolling restart",
+        cluster.stretched(MINUTE / 2),
+        &ask::FLAPS,
+    );
     let client_step = MINUTE / (hosts - servers).max(1) as u64 / MILLISECOND * MILLISECOND;
     let server_step = REBOOT + 3 * cluster.consul_election().unwrap_or(0).max(SECOND);
     let mut lasts = 0;
-    for (hosts, step) in [(0..servers, server_step), (servers..hosts, client_step.clamp(MILLISECOND, 5 * SECOND))] {
+    for (hosts, step) in
+        [(0..servers, server_step), (servers..hosts, client_step.clamp(MILLISECOND, 5 * SECOND))]
+    {
         if !hosts.is_empty() {
             lasts = lasts.max(step * (hosts.len() as u64 - 1) + REBOOT);
-            it = it.with([("for", time(REBOOT)), ("crash", cluster.select(hosts)), ("every", time(step))]);
+            it = it.with([
+                ("for", time(REBOOT)),
+                ("crash", cluster.select(hosts)),
+                ("every", time(step)),
+            ]);
         }
     }
     it.duration += lasts;
@@ -195,7 +214,8 @@ fn zone_cut(cluster: &Cluster<'_>, group: &[&Zone]) -> Incident {
     let reconnect = duration_nanos(cluster.scenario.config.reconnect_interval);
     let watched = cluster.stretched(2 * MINUTE).max(reconnect.min(10 * MINUTE) * 4);
     let sides = cluster.name_for_fault(zone).unwrap_or_else(|| {
-        vec![cluster.select(zone.hosts.clone()), cluster.select(outside(cluster, Some(zone)))].into()
+        vec![cluster.select(zone.hosts.clone()), cluster.select(outside(cluster, Some(zone)))]
+            .into()
     });
     let mut it = Incident::new("cut", "zone {} cut off for 1 min", watched, &ask::MERGED)
         .with([("for", time(MINUTE)), ("partition", sides)]);
@@ -214,21 +234,30 @@ fn failover_time(cluster: &Cluster<'_>) -> Nanos {
 }
 
 fn leader_crash(cluster: &Cluster<'_>) -> Incident {
-    let it = Incident::new("leader-crash", "the leader crashes", failover_time(cluster), &ask::FAILOVER);
-    Incident { servers_lost: 1, work: vec![writers(cluster, None)], ..it }.with([("crash", "leader".into())])
+    let it =
+        Incident::new("leader-crash", "the leader crashes", failover_time(cluster), &ask::FAILOVER);
+    Incident { servers_lost: 1, work: vec![writers(cluster, None)], ..it }
+        .with([("crash", "leader".into())])
 }
 
 fn zone_lost(cluster: &Cluster<'_>, group: &[&Zone]) -> Incident {
     let zone = group[0];
     let hosts = cluster.name_for_fault(zone).unwrap_or_else(|| cluster.select(zone.hosts.clone()));
-    let it = Incident::new("lost", "zone {} lost for good", failover_time(cluster), &ask::WRITES_AFTER_LOSS);
+    let it = Incident::new(
+        "lost",
+        "zone {} lost for good",
+        failover_time(cluster),
+        &ask::WRITES_AFTER_LOSS,
+    );
     Incident { servers_lost: zone.servers, work: vec![writers(cluster, Some(zone))], ..it }
         .with([("crash", hosts)])
         .of(group)
 }
 
 fn outside(cluster: &Cluster<'_>, zone: Option<&Zone>) -> Vec<usize> {
-    (0..cluster.hosts()).filter(|host| zone.is_none_or(|it| it.hosts.binary_search(host).is_err())).collect()
+    (0..cluster.hosts())
+        .filter(|host| zone.is_none_or(|it| it.hosts.binary_search(host).is_err()))
+        .collect()
 }
 
 /// Clients that keep writing a key from outside a zone. They run on servers only if there are too few other hosts.

@@ -32,16 +32,23 @@ const LEGEND: [&str; 2] = [
 impl Rehearsal<'_> {
     /// `configuration` says what became of the keys of the agents' files.
     pub(crate) fn page(&self, rerun: &Rerun, configuration: &[(&'static str, String)]) -> String {
-        let violations = self.violations.iter().map(|(text, command)| format!("{text} Replay it: {command}"));
+        let violations =
+            self.violations.iter().map(|(text, command)| format!("{text} Replay it: {command}"));
         let findings = self.lost_quorums().into_iter().chain(violations);
-        let mut page = begin(&self.title(), &Vec::from_iter(findings.map(|text| Finding { is_good: false, text })));
+        let mut page = begin(
+            &self.title(),
+            &Vec::from_iter(findings.map(|text| Finding { is_good: false, text })),
+        );
         page.raw(STYLE);
         page.element("p class=\"remark\"", &self.heading());
         page.raw("<div class=\"wide rehearsal\"><table>\n<thead>\n<tr><th rowspan=\"2\">Incident</th><th rowspan=\"2\">What users see</th>");
         for column in Column::ALL {
             page.element("th class=\"n\" colspan=\"2\"", column.name());
         }
-        page.raw(format_args!("</tr>\n<tr>{}</tr>\n</thead>\n", "<th class=\"n\">median</th><th class=\"n\">worst</th>".repeat(2)));
+        page.raw(format_args!(
+            "</tr>\n<tr>{}</tr>\n</thead>\n",
+            "<th class=\"n\">median</th><th class=\"n\">worst</th>".repeat(2)
+        ));
         for row in &self.rows {
             add_row(&mut page, row);
         }
@@ -63,8 +70,13 @@ fn add_row(page: &mut Page, Row { incident, ends_leaderless, lines }: &Row<'_>) 
             page.raw(format_args!("<th scope=\"rowgroup\" rowspan=\"{}\">", lines.len()));
             page.element("span", &incident.label());
             // File names have only letters, digits and hyphens.
-            let link = |it: Column| format!("<a href=\"./{INCIDENTS}/{}\">{}</a>", incident.file_name(it), it.name());
-            page.raw(format_args!("<small>scenario: {}</small></th>", Column::ALL.map(link).join(", ")));
+            let link = |it: Column| {
+                format!("<a href=\"./{INCIDENTS}/{}\">{}</a>", incident.file_name(it), it.name())
+            };
+            page.raw(format_args!(
+                "<small>scenario: {}</small></th>",
+                Column::ALL.map(link).join(", ")
+            ));
         }
         page.element("td", line.question.words);
         for value in line.values() {

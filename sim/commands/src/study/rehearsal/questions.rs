@@ -22,10 +22,11 @@ const fn ask(words: &'static str, figure: &'static str) -> Question {
 }
 
 pub(super) const BYTES: Question = ask("each host sends", "bytes_per_node_second");
-pub(super) const ZONE_BYTES: Question = ask("between zones, all send", "cross_zone_bytes_per_second");
+pub(super) const ZONE_BYTES: Question =
+    ask("between zones, all send", "cross_zone_bytes_per_second");
 pub(super) const EVENT: Question = ask("all hosts have it after", "event.deploy.t100");
 pub(super) const CRASH: Question = ask("all hosts know after", "crash.t100");
-pub(super) const ACCUSED: Question = ask("hosts that call it failed", "wrong_verdicts");
+pub(super) const ACCUSED: Question = ask("hosts calling it failed", "wrong_verdicts");
 pub(super) const JOINED: Question = ask("all lists agree after", "arrivals_listed");
 pub(super) const FLAPS: Question = ask("hosts reported as failed", "flaps");
 pub(super) const WRITES_IN_RESTART: Question = ask("writes stall for", "writes_unavailable");

@@ -26,7 +26,11 @@ impl Seen {
     pub(crate) fn new(spec: &Spec, run: Run) -> Self {
         let run = run.into_root();
         let violated = run.invariants.iter().find(|it| it.standing == Standing::Fail);
-        Self { seed: run.seed, values: measure(spec.root(), &run), violated: violated.map(|it| it.name.to_string()) }
+        Self {
+            seed: run.seed,
+            values: measure(spec.root(), &run),
+            violated: violated.map(|it| it.name.to_string()),
+        }
     }
 
     fn lacks_leader(&self) -> bool {
@@ -55,8 +59,14 @@ impl<'a> Row<'a> {
         let line = |question: &'static Question| {
             let name = question.name();
             let cell = |runs: &Vec<&Seen>| {
-                let of_run = |it: &&Seen| Sample::worst(&mut it.values.samples(&name.subject, name.metric), false);
-                Cell::new(&Vec::from_iter(runs.iter().map(of_run)), name.metric.unit, incident.watched)
+                let of_run = |it: &&Seen| {
+                    Sample::worst(&mut it.values.samples(&name.subject, name.metric), false)
+                };
+                Cell::new(
+                    &Vec::from_iter(runs.iter().map(of_run)),
+                    name.metric.unit,
+                    incident.watched,
+                )
             };
             let [own, other] = columns.each_ref().map(cell);
             Line { question, cells: [Some(own), (!question.is_contradicted).then_some(other)] }
@@ -82,24 +92,45 @@ pub(crate) struct Rehearsal<'a> {
 
 impl<'a> Rehearsal<'a> {
     /// `specs` has both columns of each incident in turn, and `seen` has for each seed the runs of `specs`.
-    pub(crate) fn new(cluster: &'a Cluster<'a>, incidents: &'a [Incident], specs: &[Spec], seen: &[Vec<Seen>]) -> Self {
+    pub(crate) fn new(
+        cluster: &'a Cluster<'a>,
+        incidents: &'a [Incident],
+        specs: &[Spec],
+        seen: &[Vec<Seen>],
+    ) -> Self {
         let runs_of = |spec: usize| Vec::from_iter(seen.iter().map(|it| &it[spec]));
-        let row = |(at, incident)| Row::new(incident, &[0, 1].map(|column| runs_of(Column::ALL.len() * at + column)));
+        let row = |(at, incident)| {
+            Row::new(incident, &[0, 1].map(|column| runs_of(Column::ALL.len() * at + column)))
+        };
         let mut rows = Vec::from_iter(incidents.iter().enumerate().map(row));
-        rows.order_by_key(|it| (!it.ends_leaderless, it.ends_leaderless && it.incident.zones.is_empty()));
+        rows.order_by_key(|it| {
+            (!it.ends_leaderless, it.ends_leaderless && it.incident.zones.is_empty())
+        });
         let violation = |(at, spec): (usize, &Spec)| {
-            let (seed, name) = runs_of(at).into_iter().find_map(|it| Some((it.seed, it.violated.as_ref()?)))?;
-            let text = format!("{} violates the invariant {name} in seed {seed}.", spec.root().name);
+            let (seed, name) =
+                runs_of(at).into_iter().find_map(|it| Some((it.seed, it.violated.as_ref()?)))?;
+            let text =
+                format!("{} violates the invariant {name} in seed {seed}.", spec.root().name);
             Some((text, Command::new("replay", &spec.root().file).flag("--seed", seed)))
         };
         let violations = specs.iter().enumerate().filter_map(violation).collect();
-        Self { cluster, seeds: seen.iter().map(|it| it[0].seed).collect(), has_fewer_seeds: false, rows, violations }
+        Self {
+            cluster,
+            seeds: seen.iter().map(|it| it[0].seed).collect(),
+            has_fewer_seeds: false,
+            rows,
+            violations,
+        }
     }
 
     pub(crate) fn title(&self) -> String {
         let fewer = if self.has_fewer_seeds { " (fewer for this size)" } else { "" };
         let seeds = counted(self.seeds.len(), "seed");
-        format!("Rehearsal of {}: {}, {seeds}{fewer}", self.cluster.scenario.name, self.cluster.size())
+        format!(
+            "Rehearsal of {}: {}, {seeds}{fewer}",
+            self.cluster.scenario.name,
+            self.cluster.size()
+        )
     }
 
     /// What the second column is.
@@ -118,8 +149,16 @@ impl<'a> Rehearsal<'a> {
         let servers = self.cluster.servers();
         let losses = self.rows.iter().filter(|it| it.ends_leaderless).map(|it| it.incident);
         let sentence = |it: &Incident| {
-            let lost = if it.zones.is_empty() { "the leader".into() } else { format!("zone {}", it.zone_names()) };
-            format!("The loss of {lost} takes the quorum, with {} of {}.", it.servers_lost, counted(servers, "server"))
+            let lost = if it.zones.is_empty() {
+                "the leader".into()
+            } else {
+                format!("zone {}", it.zone_names())
+            };
+            format!(
+                "The loss of {lost} takes the quorum, with {} of {}.",
+                it.servers_lost,
+                counted(servers, "server")
+            )
         };
         losses.filter(|it| 2 * it.servers_lost >= servers).map(sentence).collect()
     }
@@ -127,14 +166,18 @@ impl<'a> Rehearsal<'a> {
     /// Explains the empty cells, if there are any.
     pub(crate) fn footnote(&self) -> Option<&'static str> {
         let mut cells = self.rows.iter().flat_map(|it| &it.lines).flat_map(|it| &it.cells);
-        cells.any(Option::is_none).then_some("-: left out, because HashiCorp's real agents contradict the simulation.")
+        cells
+            .any(Option::is_none)
+            .then_some("-: left out, because HashiCorp's real agents contradict the simulation.")
     }
 }
 
 impl Line {
     /// The median and the worst seed of each column.
     pub(crate) fn values(&self) -> Vec<String> {
-        let words = |cell: &Option<Cell>| cell.as_ref().map_or_else(|| ["-", "-"].map(String::from), Cell::words);
+        let words = |cell: &Option<Cell>| {
+            cell.as_ref().map_or_else(|| ["-", "-"].map(String::from), Cell::words)
+        };
         self.cells.iter().flat_map(words).collect()
     }
 }

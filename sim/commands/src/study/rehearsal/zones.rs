@@ -33,7 +33,8 @@ impl Zone {
             (it.loss_ppm, it.mean_delay())
         };
         let zone = |(own, name): (usize, &String)| {
-            let hosts = Vec::from_iter((0..hosts).filter(|it| usize::from(members[*it].region) == own));
+            let hosts =
+                Vec::from_iter((0..hosts).filter(|it| usize::from(members[*it].region) == own));
             let others = (0..regions).filter(|it| *it != own);
             let mut links = Vec::from_iter(others.flat_map(|it| [link(own, it), link(it, own)]));
             links.order_by(|one, other| one.0.cmp(&other.0).then(one.1.total_cmp(&other.1)));
@@ -57,7 +58,8 @@ impl Zone {
 
     /// A part of a file name. The number keeps zones apart whose names differ only in other characters.
     pub(super) fn stem(&self) -> String {
-        let letters = self.name.chars().filter(|it| it.is_ascii_alphanumeric() || *it == '-').take(24);
+        let letters =
+            self.name.chars().filter(|it| it.is_ascii_alphanumeric() || *it == '-').take(24);
         let name = String::from_iter(letters).to_ascii_lowercase();
         format!("zone-{}-{name}", self.number).trim_end_matches('-').to_owned()
     }
@@ -84,7 +86,8 @@ mod tests {
     use super::*;
 
     fn groups(keys: &str) -> String {
-        let spec = Spec::of(&format!("title = 't'\nduration = '1s'\nregions = ['a', 'b', 'c']\n{keys}"));
+        let spec =
+            Spec::of(&format!("title = 't'\nduration = '1s'\nregions = ['a', 'b', 'c']\n{keys}"));
         let zones = Zone::all(spec.root(), spec.members_len());
         let names = |group: &Vec<&Zone>| String::from_iter(group.iter().map(|it| it.name.as_str()));
         Vec::from_iter(alike(&zones).iter().map(names)).join(" ")
@@ -96,7 +99,10 @@ mod tests {
         assert_eq!(groups("nodes = 7"), "a bc");
         assert_eq!(groups("nodes = 30\nservers = 5"), "ab c");
         assert_eq!(groups("nodes = 30\nlink = [{ from = 'a', to = 'c', latency = '1ms' }]"), "abc");
-        assert_eq!(groups("nodes = 30\nlink = [{ from = 'a', to = 'c', latency = '40ms' }]"), "ac b");
+        assert_eq!(
+            groups("nodes = 30\nlink = [{ from = 'a', to = 'c', latency = '40ms' }]"),
+            "ac b"
+        );
         assert_eq!(groups("nodes = 30\nlink = [{ from = 'b', to = 'b', loss = 0.1 }]"), "ac b");
     }
 }
