@@ -62,7 +62,7 @@ pub fn fates(pool: &Scenario, run: &SeedResult) -> Vec<Fate> {
         let received = event.coalescing.as_ref().and_then(|it| it.received.as_ref());
         let is_cut_off = it.held_back.get(index) == Some(&true);
         // A node that gossip has missed gets the event with its next push/pull, if it is in touch with the others.
-        let patience = if run.scalars.ends_exact { gossip + push_pull } else { gossip };
+        let patience = if run.scalars.exact_since.is_some() { gossip + push_pull } else { gossip };
         let is_recent = |at: &Nanos| {
             !is_cut_off
                 && seconds(pool.duration.saturating_sub(repair.unwrap_or(0).max(*at))) < patience
