@@ -571,18 +571,6 @@ impl Oracle {
         self.scalars.converged_at.or(self.exact_since)
     }
 
-    pub(crate) fn scalars(&self, nodes: &[Option<Node>]) -> Scalars {
-        let members = (0..).zip(nodes).take(self.away.len());
-        let live =
-            members.filter(|it| self.matrix.live().contains(it.0)).filter_map(|it| it.1.as_ref());
-        Scalars {
-            converged_at: self.converged_at(),
-            exact_since: self.exact_since,
-            failed_listed: live.map(|it| it.info().failed).max().unwrap_or(0),
-            ..self.scalars
-        }
-    }
-
     /// The run ends: what is converged now counts.
     pub fn end(&mut self, now: Nanos) {
         self.recovery.overtaken(self.exact_since, now);

@@ -6,7 +6,7 @@ use std::fmt;
 use uwasa_sim_scenario::{Nanos, NodeIndex, Scenario};
 
 use super::Options;
-use crate::check::oracle::{NodeSet, Oracle, Scalars};
+use crate::check::oracle::{NodeSet, Oracle};
 use crate::check::{Finding, Invariant, Invariants, RareStates, modelled_hosts};
 use crate::fact::{Fact, GroundTruth, Moment, ServerFact, WorldView};
 use crate::observer::{Io, Monitor, Observer, Observers, Sent};
@@ -33,7 +33,6 @@ pub struct PoolMonitor {
     mass_failures: MassFailures,
     /// The region of each host; empty if there is only one.
     zones: Vec<u16>,
-    cross_zone_bytes: u64,
 }
 
 /// Derived, it would compile `Debug` for all that measures and judges.
@@ -119,7 +118,6 @@ pub(super) fn conclude(
         mut history,
         mass_failures,
         zones: _,
-        cross_zone_bytes,
     } = *(monitor as Box<dyn Any>).downcast().expect("`start` has built the world");
     let world = WorldView { scenario: &scenario, nodes: &nodes, pool: &pool, fabric: &fabric };
     let now = fabric.now;
@@ -138,8 +136,7 @@ pub(super) fn conclude(
         writes
     });
     let name_of = |node: NodeIndex| datacenter.node_name(node).to_owned();
-    let (scalars, recovery) =
-        (Scalars { cross_zone_bytes, ..oracle.scalars(&nodes) }, oracle.aftermath());
+    let (scalars, recovery) = (oracle.scalars(&nodes), oracle.aftermath());
     let membership = oracle.membership(member_events);
     let (invariants, excuses) = invariants.map(|mut it| it.account(now, world)).unwrap_or_default();
     let mut run = SeedResult {
@@ -209,7 +206,6 @@ impl PoolMonitor {
             availability: datacenter.servers().map(|plan| Availability::new(datacenter, plan)),
             mass_failures: MassFailures::default(),
             zones: datacenter.nodes.iter().map(|it| it.region).filter(|_| has_zones).collect(),
-            cross_zone_bytes: 0,
             traffic: None,
             invariants: None,
             history: None,
@@ -357,7 +353,7 @@ impl Monitor for PoolMonitor {
         self.oracle.bytes.add(now, sent.bytes);
         let zone = |host: NodeIndex| self.zones.get(host as usize);
         if sent.to.is_some_and(|to| zone(to) != zone(sent.host)) {
-            self.cross_zone_bytes += sent.bytes as u64;
+            self.oracle.count_cross_zone(sent.bytes);
         }
         if let Some(traffic) = &mut self.traffic {
             traffic.add(now, sent);

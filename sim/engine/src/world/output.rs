@@ -101,9 +101,7 @@ impl World<'_> {
                 }
                 Output::Stream { id, action } => {
                     if let uwasa_core::io::StreamAction::Send(bytes) = &action {
-                        let len = abridged_len(bytes).unwrap_or(bytes.len());
-                        let sent = Sent::gossip(node, self.streams.peer(node, id), len);
-                        self.observers.monitor.count_bytes(now, sent);
+                        self.count_stream_bytes(node, id, bytes);
                     }
                     self.streams.act(node, id, &action, &mut self.fabric);
                 }
@@ -133,6 +131,12 @@ impl World<'_> {
             }
         }
         self.after_drain(node, &of_guest, events);
+    }
+
+    fn count_stream_bytes(&mut self, node: NodeIndex, id: uwasa_core::io::StreamId, bytes: &[u8]) {
+        let len = abridged_len(bytes).unwrap_or(bytes.len());
+        let sent = Sent::gossip(node, self.streams.peer(node, id), len);
+        self.observers.monitor.count_bytes(self.fabric.now, sent);
     }
 
     /// Delivers the events that have waited for the outbox to be empty.

@@ -1,12 +1,29 @@
 //! What the oracle hands over at the end of a run.
 
+use uwasa_core::node::Node;
 use uwasa_core::trace::MemberState;
 use uwasa_sim_scenario::NodeIndex;
 
 use super::measurements::{Aftermath, Departure, FalseFailure, Membership, Replies};
-use super::{Oracle, Sent, Sizes, Splits};
+use super::{Oracle, Scalars, Sent, Sizes, Splits};
 
 impl Oracle {
+    pub(crate) const fn count_cross_zone(&mut self, bytes: usize) {
+        self.scalars.cross_zone_bytes += bytes as u64;
+    }
+
+    pub(crate) fn scalars(&self, nodes: &[Option<Node>]) -> Scalars {
+        let members = (0..).zip(nodes).take(self.away.len());
+        let live =
+            members.filter(|it| self.matrix.live().contains(it.0)).filter_map(|it| it.1.as_ref());
+        Scalars {
+            converged_at: self.converged_at(),
+            exact_since: self.exact_since,
+            failed_listed: live.map(|it| it.info().failed).max().unwrap_or(0),
+            ..self.scalars
+        }
+    }
+
     pub(crate) fn membership(&mut self, member_events: u64) -> Membership {
         let reachable = |sent: &Sent| {
             sent.reach
