@@ -191,13 +191,19 @@ fn make_parent(file: &Path) -> Result<(), GossipError> {
 
 fn tags(config: &Config, identity: &NodeIdentity, is_wan: bool) -> Tags {
     let server = config.server.then(|| ServerAnnouncement {
-        bootstrap_expect: config.agent.bootstrap_expect.into(),
-        port: config.ports.server.into(),
-        wan_port: config.ports.serf_wan.into(),
+        bootstrap_expect: config.agent.bootstrap_expect,
+        port: config.ports.server,
+        wan_port: config.ports.serf_wan,
         wan_address: config.addresses.advertise_wan.filter(|ip| !is_wan && *ip != identity.address),
     });
     let (datacenter, node_id) = (&config.datacenter, &identity.id);
-    pools::tags(&Announcement { datacenter, node_id, release: release::NUMBER, server })
+    pools::tags(&Announcement {
+        datacenter,
+        node_id,
+        version: VERSION,
+        release: release::NUMBER,
+        server,
+    })
 }
 
 /// The settings that differ between the LAN and WAN pools.

@@ -277,12 +277,7 @@ impl Cluster {
 
     /// Does what is due next.
     fn handle_next(&mut self, context: &mut Context<'_>) {
-        if let Some(event) = self.queue.pop() {
-            self.handle(event, context);
-        }
-    }
-
-    fn handle(&mut self, event: Event, context: &mut Context<'_>) {
+        let Some(event) = self.queue.pop() else { return };
         match event {
             Event::Wake(host) => self.wake(host, context),
             Event::Ready { host, life } => self.ready(host, life),

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use thiserror::Error;
 use uwasa_core::tags::Tags;
 
-use super::VERSION;
 use crate::doctor::build_tag;
 
 /// What an agent says about itself in its gossip tags.
@@ -14,6 +13,8 @@ pub struct Announcement<'a> {
     pub datacenter: &'a str,
     /// Its node id.
     pub node_id: &'a str,
+    /// The version of Consul whose API it has.
+    pub version: &'a str,
     /// The number of its release.
     pub release: &'a str,
     /// `None` for a client.
@@ -23,7 +24,7 @@ pub struct Announcement<'a> {
 /// What only a server says.
 pub struct ServerAnnouncement {
     /// How many servers must meet before they bootstrap.
-    pub bootstrap_expect: i64,
+    pub bootstrap_expect: usize,
     /// Its server port.
     pub port: i64,
     /// Its port in the WAN pool.
@@ -35,7 +36,7 @@ pub struct ServerAnnouncement {
 /// The gossip tags of an agent, real or simulated.
 #[must_use]
 pub fn tags(agent: &Announcement<'_>) -> Tags {
-    let build = build_tag(VERSION, agent.release);
+    let build = build_tag(agent.version, agent.release);
     let mut tags = Tags::from_iter([
         ("role", if agent.server.is_some() { "consul" } else { "node" }),
         ("dc", agent.datacenter),

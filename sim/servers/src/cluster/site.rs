@@ -84,7 +84,7 @@ impl Site<'_> {
 
     /// The gossip tags of the agent on a host.
     pub(crate) fn tags(&self, host: NodeIndex) -> Tags {
-        self.cluster().tags_of(host).unwrap_or_default()
+        super::tags::of(self.cluster(), host).unwrap_or_default()
     }
 
     pub(crate) fn restart_server(&mut self, host: NodeIndex) {
