@@ -57,7 +57,7 @@ impl HostSoftware for Cluster {
     fn catch_up(&mut self, context: &mut Context<'_>) {
         self.turn(context, |cluster, context| {
             if std::mem::take(&mut cluster.must_warm_up) {
-                super::warm_up::run(cluster, context);
+                super::warm_up::WarmUp(cluster).run(context);
             } else if cluster.hosts_changed {
                 cluster.follow_hosts(context);
             }
@@ -133,7 +133,7 @@ impl HostSoftware for Cluster {
     }
 
     fn tags(&self, host: NodeIndex) -> Option<Tags> {
-        super::tags::of(self, host)
+        super::tags::of(&self.hosts, host, &self.plan)
     }
 
     fn defers_fault(&mut self, fault: u32) -> bool {

@@ -84,7 +84,8 @@ impl Site<'_> {
 
     /// The gossip tags of the agent on a host.
     pub(crate) fn tags(&self, host: NodeIndex) -> Tags {
-        super::tags::of(self.cluster(), host).unwrap_or_default()
+        let Cluster { hosts, plan, .. } = self.cluster();
+        super::tags::of(hosts, host, plan).unwrap_or_default()
     }
 
     pub(crate) fn restart_server(&mut self, host: NodeIndex) {

@@ -4,10 +4,10 @@ use uuid::Builder;
 use uwasa_consul_core::agent::VERSION;
 use uwasa_consul_core::agent::pools::{self, Announcement, ServerAnnouncement};
 use uwasa_core::tags::Tags;
-use uwasa_sim_scenario::NodeIndex;
+use uwasa_sim_scenario::{NodeIndex, Servers};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::Cluster;
+use super::host::Host;
 
 /// As long as a real release number. That one would change trace hashes and users' snapshot files with every release.
 const RELEASE: &str = "0.0.0";
@@ -16,15 +16,14 @@ const SERVER_PORT: i64 = 8_300;
 const WAN_PORT: i64 = 8_302;
 
 /// The tags of the next agent on this host; `None`: it runs no agent.
-pub(super) fn of(cluster: &Cluster, host: NodeIndex) -> Option<Tags> {
-    let it = cluster.hosts.get(host as usize)?;
+pub(super) fn of(hosts: &[Host], host: NodeIndex, plan: &Servers) -> Option<Tags> {
+    let it = hosts.get(host as usize)?;
     let datacenter = &it.context.datacenter;
     // A real id is random, so it hardly compresses. Each renewal gets another, or a tag that came back would hide a change of role.
     let bits = xxh3_128(format!("{datacenter} {host} {}", it.renewals).as_bytes());
     let node_id = Builder::from_random_bytes(bits.to_be_bytes()).into_uuid().to_string();
     let server = it.is_server.then(|| ServerAnnouncement {
-        bootstrap_expect: it.overrides.bootstrap_expect.unwrap_or(cluster.plan.bootstrap_expect)
-            as usize,
+        bootstrap_expect: it.overrides.bootstrap_expect.unwrap_or(plan.bootstrap_expect) as usize,
         port: SERVER_PORT,
         wan_port: WAN_PORT,
         wan_address: None,

@@ -44,49 +44,54 @@ const fn median(latency: &Latency) -> Nanos {
     }
 }
 
-/// Starts the agents of a warm start, and runs them through their head start.
-pub(super) fn run(cluster: &mut Cluster, context: &mut Context<'_>) {
-    let mut later = Vec::new();
-    cluster.links.is_instant = true;
-    context.behind = cluster.head_start;
-    cluster.follow_hosts(context);
-    finish_tick(cluster, &mut later, context);
-    while context.behind > 0 {
-        context.behind = context.behind.saturating_sub(cluster.plan.election / TICKS);
-        for host in 0..context.scenario.members_len() {
-            let due = cluster.hosts[host as usize].agent().and_then(|it| it.deadline());
-            if due.is_some_and(|due| due <= context.local(host)) {
-                cluster.give(host, Task::Input(Input::Timeout));
-                finish_tick(cluster, &mut later, context);
-            }
-        }
-    }
-    cluster.links.is_instant = false;
-    cluster.links.sent.clear();
-    for (at, event) in later {
-        cluster.queue.push(at, event);
-    }
-    for host in 0..context.scenario.members_len() {
-        if let Some(process) = cluster.process(host) {
-            process.wake = Nanos::MAX;
-            cluster.runnable.push(host);
-        }
-    }
-}
+/// A cluster before time zero.
+pub(super) struct WarmUp<'a>(pub(super) &'a mut Cluster);
 
-/// Delivers messages and completes disk jobs until none is left. All other events are set aside for the run.
-fn finish_tick(cluster: &mut Cluster, later: &mut Vec<(Nanos, Event)>, context: &mut Context<'_>) {
-    loop {
-        cluster.settle(context);
-        let at = cluster.queue.next();
-        match cluster.queue.pop() {
-            Some(Event::Tcp(event)) if at == 0 => cluster.tcp(context.fabric).handle(event),
-            Some(Event::Disk { host, life, lane }) if at == 0 => {
-                cluster.finish_job(host, life, lane)
+impl WarmUp<'_> {
+    /// Starts the agents of a warm start, and runs them through their head start.
+    pub(super) fn run(&mut self, context: &mut Context<'_>) {
+        let mut later = Vec::new();
+        self.0.links.is_instant = true;
+        context.behind = self.0.head_start;
+        self.0.follow_hosts(context);
+        self.finish_tick(&mut later, context);
+        while context.behind > 0 {
+            context.behind = context.behind.saturating_sub(self.0.plan.election / TICKS);
+            for host in 0..context.scenario.members_len() {
+                let due = self.0.hosts[host as usize].agent().and_then(|it| it.deadline());
+                if due.is_some_and(|due| due <= context.local(host)) {
+                    self.0.give(host, Task::Input(Input::Timeout));
+                    self.finish_tick(&mut later, context);
+                }
             }
-            Some(Event::Wake(_)) => {}
-            Some(event) => later.push((at, event)),
-            None => return,
+        }
+        self.0.links.is_instant = false;
+        self.0.links.sent.clear();
+        for (at, event) in later {
+            self.0.queue.push(at, event);
+        }
+        for host in 0..context.scenario.members_len() {
+            if let Some(process) = self.0.process(host) {
+                process.wake = Nanos::MAX;
+                self.0.runnable.push(host);
+            }
+        }
+    }
+
+    /// Delivers messages and completes disk jobs until none is left. All other events are set aside for the run.
+    fn finish_tick(&mut self, later: &mut Vec<(Nanos, Event)>, context: &mut Context<'_>) {
+        loop {
+            self.0.settle(context);
+            let at = self.0.queue.next();
+            match self.0.queue.pop() {
+                Some(Event::Tcp(event)) if at == 0 => self.0.tcp(context.fabric).handle(event),
+                Some(Event::Disk { host, life, lane }) if at == 0 => {
+                    self.0.finish_job(host, life, lane)
+                }
+                Some(Event::Wake(_)) => {}
+                Some(event) => later.push((at, event)),
+                None => return,
+            }
         }
     }
 }
