@@ -44,33 +44,36 @@ const fn median(latency: &Latency) -> Nanos {
     }
 }
 
-impl Cluster {
+/// A cluster before time zero.
+pub(super) struct WarmUp<'a>(pub(super) &'a mut Cluster);
+
+impl WarmUp<'_> {
     /// Starts the agents of a warm start, and runs them through their head start.
-    pub(super) fn warm_up(&mut self, context: &mut Context<'_>) {
+    pub(super) fn run(&mut self, context: &mut Context<'_>) {
         let mut later = Vec::new();
-        self.links.is_instant = true;
-        context.behind = self.head_start;
-        self.follow_hosts(context);
+        self.0.links.is_instant = true;
+        context.behind = self.0.head_start;
+        self.0.follow_hosts(context);
         self.finish_tick(&mut later, context);
         while context.behind > 0 {
-            context.behind = context.behind.saturating_sub(self.plan.election / TICKS);
+            context.behind = context.behind.saturating_sub(self.0.plan.election / TICKS);
             for host in 0..context.scenario.members_len() {
-                let due = self.hosts[host as usize].agent().and_then(|it| it.deadline());
+                let due = self.0.hosts[host as usize].agent().and_then(|it| it.deadline());
                 if due.is_some_and(|due| due <= context.local(host)) {
-                    self.give(host, Task::Input(Input::Timeout));
+                    self.0.give(host, Task::Input(Input::Timeout));
                     self.finish_tick(&mut later, context);
                 }
             }
         }
-        self.links.is_instant = false;
-        self.links.sent.clear();
+        self.0.links.is_instant = false;
+        self.0.links.sent.clear();
         for (at, event) in later {
-            self.queue.push(at, event);
+            self.0.queue.push(at, event);
         }
         for host in 0..context.scenario.members_len() {
-            if let Some(process) = self.process(host) {
+            if let Some(process) = self.0.process(host) {
                 process.wake = Nanos::MAX;
-                self.runnable.push(host);
+                self.0.runnable.push(host);
             }
         }
     }
@@ -78,11 +81,12 @@ impl Cluster {
     /// Delivers messages and completes disk jobs until none is left. All other events are set aside for the run.
     fn finish_tick(&mut self, later: &mut Vec<(Nanos, Event)>, context: &mut Context<'_>) {
         loop {
-            self.settle(context);
-            let at = self.queue.next();
-            match self.queue.pop() {
-                Some(event @ (Event::Tcp(_) | Event::Disk { .. })) if at == 0 => {
-                    self.handle(event, context)
+            self.0.settle(context);
+            let at = self.0.queue.next();
+            match self.0.queue.pop() {
+                Some(Event::Tcp(event)) if at == 0 => self.0.tcp(context.fabric).handle(event),
+                Some(Event::Disk { host, life, lane }) if at == 0 => {
+                    self.0.finish_job(host, life, lane)
                 }
                 Some(Event::Wake(_)) => {}
                 Some(event) => later.push((at, event)),
