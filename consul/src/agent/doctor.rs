@@ -11,7 +11,7 @@ use uwasa_agent::agent::QueryRecord;
 use uwasa_agent::event::AgentEvent;
 use uwasa_agent::filter::Filter;
 use uwasa_agent::task;
-use uwasa_consul_core::agent::{Agent, Input};
+use uwasa_consul_core::agent::Input;
 use uwasa_consul_core::doctor::{
     Assessment, Examination, HostFacts, Member, QUERY, Report, Resource, Step, judge,
 };
@@ -66,7 +66,7 @@ async fn follow_host(agent: Arc<RunningAgent>) {
 pub(crate) async fn examine(agent: &RunningAgent) -> Assessment {
     let (pool, driver) = (&agent.gossip.lan, &agent.driver);
     // The agent answers its own query too, which replaces this first report once its trials have ended.
-    agent.driver.with(Agent::begin_trials);
+    agent.driver.handle(Input::Examined);
     let (own, known) = (report(agent).await, members(agent).await);
     let (mut examination, first) = Examination::begin(&agent.config.node, known, own, driver.now());
     let (sender, mut records) = mpsc::unbounded_channel();
@@ -113,7 +113,7 @@ pub(crate) async fn examine(agent: &RunningAgent) -> Assessment {
 
 /// Begins this agent's trials, and waits for as long as its report should.
 async fn try_work(agent: &RunningAgent) {
-    agent.driver.with(Agent::begin_trials);
+    agent.driver.handle(Input::Examined);
     while agent.driver.with(|it, now| it.reporter(now).awaits_trials()) {
         tokio::time::sleep(TRIAL_POLL_INTERVAL).await;
     }

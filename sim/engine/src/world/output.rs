@@ -91,9 +91,8 @@ impl World<'_> {
                     let bytes = &*for_link(&mut self.sampling, parts, (node, to), bytes);
                     let sending = self.fabric.send_datagram(node, to, bytes);
                     let Sending { to, fate, damage } = sending;
-                    self.observers
-                        .monitor
-                        .count_bytes(now, Sent::gossip(node, to, wire_len(bytes)));
+                    let sent = Sent::gossip(node, to, wire_len(bytes));
+                    self.observers.monitor.count_bytes(now, sent);
                     let serial = self.fabric.totals.datagrams_sent;
                     let fact = Fact::Sent { serial, to, bytes, fate, damage };
                     self.observers.emit(node, &fact, view!(self));
@@ -101,7 +100,9 @@ impl World<'_> {
                 }
                 Output::Stream { id, action } => {
                     if let uwasa_core::io::StreamAction::Send(bytes) = &action {
-                        self.count_stream_bytes(node, id, bytes);
+                        let len = abridged_len(bytes).unwrap_or(bytes.len());
+                        let sent = Sent::gossip(node, self.streams.peer(node, id), len);
+                        self.observers.monitor.count_bytes(now, sent);
                     }
                     self.streams.act(node, id, &action, &mut self.fabric);
                 }
@@ -131,12 +132,6 @@ impl World<'_> {
             }
         }
         self.after_drain(node, &of_guest, events);
-    }
-
-    fn count_stream_bytes(&mut self, node: NodeIndex, id: uwasa_core::io::StreamId, bytes: &[u8]) {
-        let len = abridged_len(bytes).unwrap_or(bytes.len());
-        let sent = Sent::gossip(node, self.streams.peer(node, id), len);
-        self.observers.monitor.count_bytes(self.fabric.now, sent);
     }
 
     /// Delivers the events that have waited for the outbox to be empty.

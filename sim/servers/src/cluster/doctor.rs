@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use uwasa_consul_core::agent::Input;
 use uwasa_consul_core::doctor::{
     Assessment, Examination, Finding, HostFacts, Member, QUERY, Report, Step, Survey, judge, listed,
 };
@@ -82,12 +83,12 @@ impl Examiner<'_> {
         let Some(process) = self.0.process(host) else { return };
         match (work, &mut process.examination) {
             (Work::Take(Tapped::Query(query)), _) => {
-                process.agent.begin_trials(now);
+                process.agent.handle(Input::Examined, now);
                 self.respond(host, query.id, context);
             }
             (Work::Respond(query), _) => self.respond(host, query, context),
             (Work::Begin, None) => {
-                process.agent.begin_trials(now);
+                process.agent.handle(Input::Examined, now);
                 let (members, own) = (self.members(host, context), self.own_report(host, context));
                 let (examination, first) = Examination::begin(name, members, own, now);
                 if let Some(process) = self.0.process(host) {

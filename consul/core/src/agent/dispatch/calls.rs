@@ -122,13 +122,6 @@ impl Agent {
         self.requests().dns_view(question, settings, freshness)
     }
 
-    /// Tries this agent's work for `consul doctor`. The results go into the report of [`Self::reporter`].
-    pub fn begin_trials(&mut self, now: Instant) {
-        self.shared.now = now;
-        self.requests().begin_trials();
-        self.settle();
-    }
-
     /// Replaces the rate limits.
     pub fn set_rate_limits(&mut self, limits: RateLimits) {
         self.requests().set_rate_limits(limits);

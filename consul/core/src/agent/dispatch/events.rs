@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Agent;
 use crate::agent::io::{ClusterError, Member, Output, Response, outcome};
-use crate::agent::requests::Purpose;
+use crate::agent::requests::{Purpose, Trier};
 use crate::replica::Answer;
 use crate::rpc::Message;
 use crate::server::{self, Failed, View};
@@ -131,7 +131,7 @@ impl Agent {
             Purpose::Aliases(read) => self.local_sync().on_alias_read(*read, result),
             Purpose::Fetch(key, round) => self.requests().on_fetched(&key, round, result),
             Purpose::Load(id) => self.requests().on_load_report(id, result),
-            Purpose::Trial(trial) => self.requests().on_trial(trial, result),
+            Purpose::Trial(trial) => Trier(self.requests()).on_result(trial, result),
             Purpose::AclDuty => self.acl_duties().on_acl_duty(outcome(result)),
             Purpose::Copy(run) => self.acl_duties().on_copy(run, result),
             Purpose::Copied(run) => self.acl_duties().on_copied(run, outcome(result)),

@@ -30,7 +30,7 @@ use super::connections::{ConnectionState, Connections};
 use super::io::{Input, Output, Settings};
 use super::local_sync::{LocalSync, SyncState};
 use super::membership::{Membership, MembershipState};
-use super::requests::{RequestState, Requests, Views};
+use super::requests::{RequestState, Requests, Trier, Views};
 use super::shared::{Shared, Timer};
 use crate::local::Local;
 use crate::server::{self, Server, StartError};
@@ -178,6 +178,7 @@ impl Agent {
             Input::Login(report) => self.requests().continue_logins(report),
             Input::Claim(payload) => self.connections().on_claim(&payload),
             Input::HostFacts(facts) => self.shared.note_host_facts(*facts),
+            Input::Examined => Trier(self.requests()).begin(),
             Input::Leave => self.membership().begin_leave(),
             Input::GossipLeft => self.membership().on_gossip_left(),
             Input::Server(output) => self.on_server_output(output),
@@ -245,7 +246,7 @@ impl Agent {
                 Timer::OtherServers => self.connections().review_cluster(),
                 Timer::ConsulTrial => self.connections().check_consul_trial(),
                 Timer::Report => self.shared.share_report(),
-                Timer::Trials => self.requests().repeat_trials(),
+                Timer::Trials => Trier(self.requests()).repeat(),
                 Timer::Aliases => self.local_sync().read_aliases(),
                 Timer::Leave | Timer::PollRemoval => self.membership().on_leave_timeout(timer),
             }

@@ -12,7 +12,7 @@ pub struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
-    /// Whether the report should wait a little, because the trials of [`Agent::begin_trials`](super::Agent::begin_trials) have only just
+    /// Whether the report should wait a little, because the trials of [`Input::Examined`](crate::agent::Input::Examined) have only just
     /// begun.
     #[must_use]
     pub fn awaits_trials(&self) -> bool {

@@ -38,6 +38,7 @@ use progress::Confirmations;
 use recent::Recent;
 use task::Tasks;
 pub(super) use task::{Origin, Purpose, Task};
+pub(super) use trials::Trier;
 pub use views::CachePolicy;
 pub(super) use views::Views;
 

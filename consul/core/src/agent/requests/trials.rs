@@ -36,21 +36,24 @@ fn question(datacenter: &str, agent: &str) -> RpcRequest {
     RpcRequest::Dns(DnsQuestion { datacenter: datacenter.to_owned(), ..question })
 }
 
-impl Requests<'_> {
+/// The requests of an agent, as `consul doctor` uses them.
+pub(in crate::agent) struct Trier<'a>(pub(in crate::agent) Requests<'a>);
+
+impl Trier<'_> {
     /// Begins the trials for an examination.
-    pub(in crate::agent) fn begin_trials(&mut self) {
-        self.shared.trials.wanted_until = self.now.plus_nanos(EXAMINATION_TIME);
+    pub(in crate::agent) fn begin(&mut self) {
+        self.0.shared.trials.wanted_until = self.0.now.plus_nanos(EXAMINATION_TIME);
         for trial in self.possible_trials() {
-            self.shared.trials.demand(trial, self.now);
+            self.0.shared.trials.demand(trial, self.0.now);
         }
-        self.repeat_trials();
+        self.repeat();
     }
 
     /// Submits each trial that has not succeeded, for as long as an examination may want its result.
-    pub(in crate::agent) fn repeat_trials(&mut self) {
-        let is_wanted = self.now < self.shared.trials.wanted_until;
+    pub(in crate::agent) fn repeat(&mut self) {
+        let is_wanted = self.0.now < self.0.shared.trials.wanted_until;
         let possible = if is_wanted { self.possible_trials() } else { Vec::new() };
-        let unproven = &mut self.shared.trials.unproven;
+        let unproven = &mut self.0.shared.trials.unproven;
         unproven.retain(|trial, _| possible.contains(trial));
         let mut due = Vec::new();
         for (trial, it) in unproven {
@@ -58,38 +61,38 @@ impl Requests<'_> {
                 due.push(trial.clone());
             }
         }
-        if !self.shared.trials.unproven.is_empty() {
-            self.shared.advance_timer(Timer::Trials, REPEAT_INTERVAL);
+        if !self.0.shared.trials.unproven.is_empty() {
+            self.0.shared.advance_timer(Timer::Trials, REPEAT_INTERVAL);
         }
         for trial in due {
-            self.submit_trial(trial);
+            self.submit(trial);
         }
     }
 
     fn possible_trials(&self) -> Vec<Trial> {
         // Consul's servers would need other calls, and a datacenter that has left has no links.
-        let lookup = (!self.shared.consul.are_used).then_some(Trial::Lookup);
-        let commit = self.shared.is_leader().then_some(Trial::Commit);
-        let others = self.shared.wan.by_distance().into_iter();
+        let lookup = (!self.0.shared.consul.are_used).then_some(Trial::Lookup);
+        let commit = self.0.shared.is_leader().then_some(Trial::Commit);
+        let others = self.0.shared.wan.by_distance().into_iter();
         lookup.into_iter().chain(commit).chain(others.map(|it| Trial::Ask(it.into()))).collect()
     }
 
-    fn submit_trial(&mut self, trial: Trial) {
-        let node = &self.shared.settings.context.node;
+    fn submit(&mut self, trial: Trial) {
+        let node = &self.0.shared.settings.context.node;
         let (request, credential) = match &trial {
             Trial::Commit => {
-                (RpcRequest::Apply(Change::Coordinates(Vec::new())), self.shared.own_credential())
+                (RpcRequest::Apply(Change::Coordinates(Vec::new())), self.0.shared.own_credential())
             }
-            Trial::Lookup => (question("", node), self.shared.credential(TokenKind::Dns)),
-            Trial::Ask(datacenter) => (question(datacenter, node), self.shared.own_credential()),
+            Trial::Lookup => (question("", node), self.0.shared.credential(TokenKind::Dns)),
+            Trial::Ask(datacenter) => (question(datacenter, node), self.0.shared.own_credential()),
         };
-        let mut task = self.new_task(Origin::Own(Purpose::Trial(trial)), Arc::new(request));
+        let mut task = self.0.new_task(Origin::Own(Purpose::Trial(trial)), Arc::new(request));
         task.hold = task.hold.min(HOLD_MAX);
-        (task.credential, task.until) = (credential, self.now.plus_nanos(task.hold));
-        self.begin(task);
+        (task.credential, task.until) = (credential, self.0.now.plus_nanos(task.hold));
+        self.0.begin(task);
     }
 
-    pub(in crate::agent) fn on_trial(
+    pub(in crate::agent) fn on_result(
         &mut self,
         trial: Trial,
         result: Result<Response, ClusterError>,
@@ -102,9 +105,9 @@ impl Requests<'_> {
         match (error, &trial) {
             // A datacenter that refuses the anonymous token has answered.
             (None, _) | (Some(ClusterError::Denied(_)), Trial::Ask(_)) => {
-                self.shared.trials.note_success(trial, self.now);
+                self.0.shared.trials.note_success(trial, self.0.now);
             }
-            (Some(error), _) => self.shared.trials.note_error(&trial, error.to_string()),
+            (Some(error), _) => self.0.shared.trials.note_error(&trial, error.to_string()),
         }
     }
 }

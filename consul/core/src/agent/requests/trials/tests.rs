@@ -1,12 +1,12 @@
 //! What the trials do to a cluster, and what the reports say of them.
 
+use crate::agent::Input;
 use crate::agent::net::{CLIENT, Net, PRIMARY, SECONDARY};
 use crate::doctor::{Failure, HostFacts, Report, Trial};
 use crate::http::TokenKind;
 
 fn begin(net: &mut Net, agent: u8) {
-    let now = net.now;
-    net.agent(agent).begin_trials(now);
+    net.input(agent, Input::Examined);
 }
 
 fn report_after(net: &mut Net, agent: u8, seconds: u64) -> Report {
