@@ -17,7 +17,9 @@ const MINUTE: Nanos = 60 * SECOND;
 /// How long each host is down in a rolling restart.
 const REBOOT: Nanos = 2 * SECOND;
 /// The most clients that write during an incident.
-const WRITERS: usize = 3;
+const WRITERS: usize = 2;
+/// The mean pause between the writes of one client. Writes take most of the CPU time of a small cluster.
+const WRITE_PAUSE: Nanos = 500 * MILLISECOND;
 
 pub(crate) struct Incident {
     /// What happens. `{}` stands for the zones.
@@ -223,7 +225,11 @@ fn zone_cut(cluster: &Cluster<'_>, group: &[&Zone]) -> Incident {
     it.questions.push(&ask::OWN_SIDE);
     if cluster.servers() > 0 {
         it.questions.insert(1, &ask::WRITES_IN_CUT);
-        it.work.push(writers(cluster, Some(zone)));
+        let mut writers = writers(cluster, Some(zone));
+        // The cut ends after a minute, and a returning server may then cause one more election.
+        let until = BEGIN + MINUTE + failover_time(cluster) / 2;
+        writers.as_table_mut().map(|keys| keys.insert("until".into(), time(until.min(it.duration))));
+        it.work.push(writers);
     }
     it.of(group)
 }
@@ -270,6 +276,6 @@ fn writers(cluster: &Cluster<'_>, zone: Option<&Zone>) -> Value {
         ("put", "rehearsal".into()),
         ("from", cluster.select(evenly(hosts, WRITERS).copied())),
         ("clients", integer(hosts.len().min(WRITERS))),
-        ("every", time(200 * MILLISECOND)),
+        ("every", time(WRITE_PAUSE)),
     ])
 }
