@@ -150,10 +150,31 @@ fn stored_files_of_every_version_are_read() {
 fn stored_sweeps_are_merged_without_a_change() {
     // The second has a split and a query, whose figures were added to format 1. The third adds expectations and an
     // outage without an end. The fourth adds a lower limit, a figure that was never reached, and a warning. The fifth
-    // adds the command that repeats the sweep. The sixth is as release 0.2.0 writes it.
-    ["sweep-1", "sweep-0.1.6", "sweep-0.1.7", "sweep-limits", "sweep-rerun", "sweep-0.2.0"]
-        .into_iter()
-        .for_each(merges_without_a_change);
+    // adds the command that repeats the sweep. The sixth is as release 0.2.0 writes it. The seventh adds the end state.
+    [
+        "sweep-1",
+        "sweep-0.1.6",
+        "sweep-0.1.7",
+        "sweep-limits",
+        "sweep-rerun",
+        "sweep-0.2.0",
+        "sweep-0.3.0",
+    ]
+    .into_iter()
+    .for_each(merges_without_a_change);
+}
+
+#[test]
+fn a_stored_sweep_has_its_curves_or_says_that_it_has_none() {
+    for (sweep, has_curves) in [("sweep-0.2.0", false), ("sweep-curves", true)] {
+        let (dir, part) = (folder(&format!("files-curves-{sweep}")), stored(sweep));
+        let output = sim(&dir, &["merge", part.to_str().expect("a path"), "--out", "whole"]);
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+        let page = fs::read_to_string(dir.join("whole/report.html")).expect("a page");
+        assert_eq!(page.contains("There are no convergence curves"), !has_curves, "{sweep}");
+        let curves = |folder: &Path| fs::read_to_string(folder.join("convergence.csv")).ok();
+        assert_eq!(curves(&dir.join("whole")), curves(Path::new(&part)), "{sweep}");
+    }
 }
 
 fn merges_without_a_change(sweep: &str) {

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::config::StateRules;
+use uwasa_core::io::StreamId;
 use uwasa_core::msg::swim::Ping;
 use uwasa_core::pool::{NodeId, Vsn};
 use uwasa_core::time::{SECOND, duration_nanos};
@@ -56,6 +57,39 @@ pub(super) struct Healing {
     /// The attempts that it owes to failed members, and to reaped ones, and until when they are counted.
     owed: [f64; 2],
     counted_at: Nanos,
+    pub(super) reconnects: Reconnects,
+}
+
+/// Without `heal_partitions`, a whole `reconnect_interval` passes between the end of one attempt and the next.
+#[derive(Default)]
+pub(super) struct Reconnects {
+    /// The node has announced an attempt, and has not dialed yet.
+    is_announced: bool,
+    running: Option<StreamId>,
+    ended_at: Option<Nanos>,
+}
+
+impl Reconnects {
+    pub(super) fn begin(&mut self, step: &Step<'_>) -> Verdict {
+        let interval = duration_nanos(step.config.reconnect_interval);
+        let is_due = self.ended_at.is_none_or(|at| step.now >= at + interval);
+        ensure!(is_due, "reconnects before its interval has passed");
+        self.is_announced = true;
+        Ok(())
+    }
+
+    /// The dial that follows the trace of an attempt is that attempt.
+    pub(super) fn on_dial(&mut self, id: StreamId) {
+        if std::mem::take(&mut self.is_announced) {
+            self.running = Some(id);
+        }
+    }
+
+    pub(super) fn on_closed(&mut self, id: StreamId, now: Nanos) {
+        if self.running.take_if(|it| *it == id).is_some() {
+            self.ended_at = Some(now);
+        }
+    }
 }
 
 impl Healing {
@@ -294,7 +328,9 @@ impl Process {
     pub(super) fn check_attempts(&mut self, step: &Step<'_>) -> Verdict {
         let (interval, rules) = (duration_nanos(step.config.reconnect_interval), step.rules);
         let since = self.healing.counted_at.max(self.table.changed_at).max(self.late_at);
-        if interval == 0 || step.now < since + interval {
+        let Reconnects { running, ended_at, .. } = self.healing.reconnects;
+        let since = since.max(ended_at.unwrap_or(0));
+        if interval == 0 || step.now < since + interval || running.is_some() {
             return Ok(());
         }
         self.healing.counted_at = step.now;

@@ -3,6 +3,7 @@
 mod across;
 mod boundary;
 mod charts;
+mod convergence;
 mod entry;
 mod expectations;
 mod figures;
