@@ -121,8 +121,11 @@ fn hosts_without_the_tag_get_a_zone_and_an_address_in_a_tags_name_is_replaced() 
     let said = output(&dir, &["init", "--members", "m.json", "--zone-key", "zone"]);
     assert!(said.contains("the 1 host without `zone`"), "{said}");
     let written = read(dir.join("cluster.toml"));
-    assert_eq!(zones(&Spec::of(&written)), "a a no zone");
+    assert_eq!(zones(&Spec::of(&written)), "no zone a a");
     assert!(!written.contains("192.0.2"), "{written}");
+    serf_list(&dir, &["eu-1", "us-1", "EU-1 "].map(|it| json!({ "zone": it })));
+    let said = output(&dir, &["init", "typo", "--members", "m.json", "--zone-key", "zone"]);
+    assert!(said.contains("\"EU-1 \" and \"eu-1\" are two zones"), "{said}");
 }
 
 #[test]
@@ -177,19 +180,21 @@ fn the_file_of_an_incident_gives_its_cell_and_equal_zones_are_played_once() {
     assert!(screen.contains("zone a +2 cut off") && !screen.contains("no data"), "{screen}");
     assert_eq!(incidents(&dir).len(), 2 * 7);
     let table = read(dir.join("out/table.csv"));
-    for file in ["join", "join-hashicorp"] {
+    for file in ["join", "crash-hashicorp"] {
+        let figure = if file == "join" { "arrivals_listed" } else { "crash.t100" };
         let file = format!("incidents/{file}.toml");
         let cell = table.lines().find(|it| it.ends_with(&file)).unwrap().split(',').nth(6).unwrap();
         output(&dir, &["run", &format!("out/{file}"), "--out", "again"]);
         let seeds =
             read(dir.join(file.replace("incidents", "again").replace(".toml", "/seeds.csv")));
         let [head, values] = [0, 1].map(|line| seeds.lines().nth(line).unwrap().split(','));
-        assert_eq!(
-            head.zip(values).find(|it| it.0.starts_with("arrivals_listed")).unwrap().1,
-            cell
-        );
+        assert_eq!(head.zip(values).find(|it| it.0.starts_with(figure)).unwrap().1, cell);
         assert!(cell.parse::<f64>().unwrap() > 0.0);
     }
+    assert!(
+        table.contains(",HashiCorp,1,,,left out: real agents contradict it,incidents/join-"),
+        "{table}"
+    );
     // The incidents of zones that are gone must not stay behind, but the user's files do.
     fs::write(dir.join("out/incidents/mine.toml"), "").unwrap();
     output(&dir, &[&REHEARSE[..], &["--set", "regions=['a']", "--set", "fault=[]"]].concat());

@@ -48,7 +48,7 @@ pub(super) struct RehearseArgs {
     /// Scenario file, or a name that `sim list` shows
     #[arg(value_name = "SCENARIO")]
     pub(super) file: PathBuf,
-    /// Seeds of each incident: a count (seeds 1 to N) or a range a..b. Defaults to 10, and to fewer above 100 hosts
+    /// Seeds of each incident: a count (seeds 1 to N) or a range a..b. Defaults to 10, and to fewer above 100 hosts or with servers
     #[arg(long, value_name = "N|a..b", value_parser = Seeds::parse)]
     seeds: Option<Seeds>,
     /// Threads; defaults to all cores. Does not affect the results
@@ -88,6 +88,8 @@ fn play(
         Exit::Input
     })?;
     let usual = SEEDS.iter().find(|it| cluster.hosts() <= it.0).map_or(1, |it| it.1);
+    // Servers add incidents, and make every run slower.
+    let usual = if cluster.servers() > 0 { usual.div_ceil(2) } else { usual };
     let seeds = args.seeds.as_ref().map_or_else(|| (1..=usual).collect(), |it| it.0.clone());
     let out = args
         .out

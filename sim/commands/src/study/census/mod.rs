@@ -100,6 +100,15 @@ impl<'a> Census<'a> {
             let (hosts, key) = (counted(self.without_zone, "host"), shown(key, ""));
             notes.push(format!("The zone \"{NO_ZONE}\" has the {hosts} without `{key}`."));
         }
+        let mut spellings = BTreeMap::new();
+        for name in self.zones.keys() {
+            let letters = name.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "");
+            if let Some(other) = spellings.insert(letters, name) {
+                notes.push(format!(
+                    "\"{other}\" and \"{name}\" are two zones, although they have the same letters."
+                ));
+            }
+        }
         notes
     }
 }

@@ -85,7 +85,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// They are the first hosts.
-    pub(super) fn servers(&self) -> usize {
+    pub(crate) fn servers(&self) -> usize {
         self.scenario.servers().map_or(0, |it| it.count as usize)
     }
 

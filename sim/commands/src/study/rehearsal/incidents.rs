@@ -161,7 +161,7 @@ fn event(cluster: &Cluster<'_>) -> Incident {
 }
 
 fn crash(cluster: &Cluster<'_>) -> Incident {
-    Incident::new("crash", "a host crashes", cluster.stretched(MINUTE), &ask::CRASH)
+    Incident::new("crash", "a host crashes", cluster.stretched(40 * SECOND), &ask::CRASH)
         .with([("crash", 1.into())])
 }
 
@@ -224,11 +224,13 @@ fn zone_cut(cluster: &Cluster<'_>, group: &[&Zone]) -> Incident {
     it.duration += MINUTE;
     it.questions.push(&ask::OWN_SIDE);
     if cluster.servers() > 0 {
-        it.questions.insert(1, &ask::WRITES_IN_CUT);
+        it.questions.insert(1, &ask::WRITES_OUTSIDE);
         let mut writers = writers(cluster, Some(zone));
         // The cut ends after a minute, and a returning server may then cause one more election.
-        let until = BEGIN + MINUTE + failover_time(cluster) / 2;
-        writers.as_table_mut().map(|keys| keys.insert("until".into(), time(until.min(it.duration))));
+        let until = BEGIN + MINUTE + failover_time(cluster);
+        writers
+            .as_table_mut()
+            .map(|keys| keys.insert("until".into(), time(until.min(it.duration))));
         it.work.push(writers);
     }
     it.of(group)
@@ -236,12 +238,12 @@ fn zone_cut(cluster: &Cluster<'_>, group: &[&Zone]) -> Incident {
 
 /// Long enough for several elections in either column.
 fn failover_time(cluster: &Cluster<'_>) -> Nanos {
-    MINUTE.max(6 * cluster.consul_election().unwrap_or(0))
+    (MINUTE / 2).max(6 * cluster.consul_election().unwrap_or(0))
 }
 
 fn leader_crash(cluster: &Cluster<'_>) -> Incident {
     let it =
-        Incident::new("leader-crash", "the leader crashes", failover_time(cluster), &ask::FAILOVER);
+        Incident::new("leader-crash", "the leader crashes", failover_time(cluster), &ask::WRITES);
     Incident { servers_lost: 1, work: vec![writers(cluster, None)], ..it }
         .with([("crash", "leader".into())])
 }
@@ -249,12 +251,7 @@ fn leader_crash(cluster: &Cluster<'_>) -> Incident {
 fn zone_lost(cluster: &Cluster<'_>, group: &[&Zone]) -> Incident {
     let zone = group[0];
     let hosts = cluster.name_for_fault(zone).unwrap_or_else(|| cluster.select(zone.hosts.clone()));
-    let it = Incident::new(
-        "lost",
-        "zone {} lost for good",
-        failover_time(cluster),
-        &ask::WRITES_AFTER_LOSS,
-    );
+    let it = Incident::new("lost", "zone {} lost for good", failover_time(cluster), &ask::WRITES);
     Incident { servers_lost: zone.servers, work: vec![writers(cluster, Some(zone))], ..it }
         .with([("crash", hosts)])
         .of(group)

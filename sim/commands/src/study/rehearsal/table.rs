@@ -12,7 +12,7 @@ use uwasa_sim_scenario::{Command, Spec};
 use super::cell::Cell;
 use super::cluster::{Cluster, Column};
 use super::incidents::Incident;
-use super::questions::{LEADERLESS, Question};
+use super::questions::{Agent, LEADERLESS, Question};
 
 /// What is kept of one run.
 pub(crate) struct Seen {
@@ -55,7 +55,7 @@ pub(crate) struct Row<'a> {
 
 impl<'a> Row<'a> {
     /// `columns` has the runs of each column.
-    fn new(incident: &'a Incident, columns: &[Vec<&Seen>; 2]) -> Self {
+    fn new(incident: &'a Incident, agent: Agent, columns: &[Vec<&Seen>; 2]) -> Self {
         let line = |question: &'static Question| {
             let name = question.name();
             let cell = |runs: &Vec<&Seen>| {
@@ -69,7 +69,10 @@ impl<'a> Row<'a> {
                 )
             };
             let [own, other] = columns.each_ref().map(cell);
-            Line { question, cells: [Some(own), (!question.is_contradicted).then_some(other)] }
+            Line {
+                question,
+                cells: [Some(own), (!question.contradicted_by.contains(&agent)).then_some(other)],
+            }
         };
         let ends_leaderless = columns.iter().flatten().any(|it| it.lacks_leader());
         let first = ends_leaderless.then_some(&LEADERLESS);
@@ -82,7 +85,7 @@ pub(crate) struct Rehearsal<'a> {
     cluster: &'a Cluster<'a>,
     /// Those that have finished in all incidents.
     pub(crate) seeds: Vec<u64>,
-    /// Whether the size of the cluster has lowered the number of seeds.
+    /// Whether the size of the cluster, or its servers, have lowered the number of seeds.
     pub(crate) has_fewer_seeds: bool,
     /// The incidents that end without a leader come first.
     pub(crate) rows: Vec<Row<'a>>,
@@ -98,9 +101,14 @@ impl<'a> Rehearsal<'a> {
         specs: &[Spec],
         seen: &[Vec<Seen>],
     ) -> Self {
+        let agent = if cluster.servers() > 0 { Agent::Consul } else { Agent::Serf };
         let runs_of = |spec: usize| Vec::from_iter(seen.iter().map(|it| &it[spec]));
         let row = |(at, incident)| {
-            Row::new(incident, &[0, 1].map(|column| runs_of(Column::ALL.len() * at + column)))
+            Row::new(
+                incident,
+                agent,
+                &[0, 1].map(|column| runs_of(Column::ALL.len() * at + column)),
+            )
         };
         let mut rows = Vec::from_iter(incidents.iter().enumerate().map(row));
         rows.order_by_key(|it| {
@@ -124,7 +132,7 @@ impl<'a> Rehearsal<'a> {
     }
 
     pub(crate) fn title(&self) -> String {
-        let fewer = if self.has_fewer_seeds { " (fewer for this size)" } else { "" };
+        let fewer = if self.has_fewer_seeds { " (fewer than usual)" } else { "" };
         let seeds = counted(self.seeds.len(), "seed");
         format!(
             "Rehearsal of {}: {}, {seeds}{fewer}",
