@@ -51,7 +51,7 @@ mod tests {
     fn refusal(rest: &str) -> Option<String> {
         let text = format!("title = 't'\nnodes = 5\nduration = '9s'\n{rest}");
         // Capsules and the swarm keep every setting.
-        Spec::of(&text);
+        drop(Spec::of(&text));
         let read = Spec::read(Source { text: &text, file: "t.toml".as_ref(), sets: &[] });
         read.err().map(|it| it.into_errors(&|_, _| None).to_string())
     }

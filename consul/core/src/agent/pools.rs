@@ -26,9 +26,9 @@ pub struct ServerAnnouncement {
     /// How many servers must meet before they bootstrap.
     pub bootstrap_expect: usize,
     /// Its server port.
-    pub port: i64,
+    pub port: u16,
     /// Its port in the WAN pool.
-    pub wan_port: i64,
+    pub wan_port: u16,
     /// Its address in the WAN pool, if that is another than in this pool.
     pub wan_address: Option<IpAddr>,
 }

@@ -12,8 +12,8 @@ use super::host::Host;
 /// As long as a real release number. That one would change trace hashes and users' snapshot files with every release.
 const RELEASE: &str = "0.0.0";
 /// The default ports of `consul`.
-const SERVER_PORT: i64 = 8_300;
-const WAN_PORT: i64 = 8_302;
+const SERVER_PORT: u16 = 8_300;
+const WAN_PORT: u16 = 8_302;
 
 /// The tags of the next agent on this host; `None`: it runs no agent.
 pub(super) fn of(hosts: &[Host], host: NodeIndex, plan: &Servers) -> Option<Tags> {

@@ -47,7 +47,8 @@ impl Entry {
             kind: if part.host.is_empty() { "" } else { word }.into(),
             unresolved: match part.sample(ROUTE_OUTAGE) {
                 _ if matches!(part.subject, Subject::Zone(_)) => open.map(|it| key(it.0)).collect(),
-                outage => matches!(outage, Sample::AtLeast(_)).then_some(true).into(),
+                Sample::AtLeast(_) => true.into(),
+                Sample::Is(_) | Sample::Never | Sample::Absent => Value::Null,
             },
             figures: figures
                 .map(|(metric, value)| (key(metric), value.as_number().cloned()))
