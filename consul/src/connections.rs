@@ -38,14 +38,15 @@ pub(crate) fn budget() -> usize {
     descriptors() / 4 * 3
 }
 
-/// When a listener last refused a connection because all of its connections were busy.
-static LAST_REFUSAL: Mutex<Option<Instant>> = Mutex::new(None);
-/// For this long `consul doctor` reports such a refusal.
+/// When a listener last refused a connection because all of its connections were busy, and which listener that was.
+static LAST_REFUSAL: Mutex<Option<(Instant, Limits)>> = Mutex::new(None);
+/// For at least this long `consul doctor` reports such a refusal.
 const REFUSAL_MEMORY: Duration = Duration::from_secs(20);
 
-pub(crate) fn has_refused_lately() -> bool {
-    let last = *LAST_REFUSAL.lock().unwrap_or_else(PoisonError::into_inner);
-    last.is_some_and(|at| at.elapsed() < REFUSAL_MEMORY)
+/// Whether a listener has just refused a connection, or would refuse the next one as it did the last.
+pub(crate) fn is_refusing() -> bool {
+    let last = LAST_REFUSAL.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    last.is_some_and(|(at, limits)| at.elapsed() < REFUSAL_MEMORY || limits.is_full())
 }
 
 /// How long a peer may be silent before it counts as idle.
@@ -267,7 +268,8 @@ impl Limits {
             table.evict(Some(listener), Some(ip), now).ok_or(Full::Client(self.per_client))?;
         } else if open.all >= self.all {
             if table.evict(Some(listener), None, now).is_none() {
-                *LAST_REFUSAL.lock().unwrap_or_else(PoisonError::into_inner) = Some(now);
+                *LAST_REFUSAL.lock().unwrap_or_else(PoisonError::into_inner) =
+                    Some((now, self.clone()));
                 return Err(Full::All(self.all));
             }
         } else if table.listeners.iter().map(|open| open.all).sum::<usize>() >= self.pool.size {
@@ -281,6 +283,12 @@ impl Limits {
         open.all += 1;
         open.by_client.entry(ip).or_default().insert(key.serial, Arc::clone(&activity));
         Ok(Slot { pool: self.pool.clone(), key, activity })
+    }
+
+    fn is_full(&self) -> bool {
+        let table = self.pool.lock();
+        let open = table.listeners[self.listener].by_client.values().flat_map(BTreeMap::values);
+        open.filter(|it| it.current() == State::Busy).count() >= self.all
     }
 
     /// The most connections of one client, and of all.

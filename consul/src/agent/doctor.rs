@@ -143,7 +143,7 @@ async fn host_facts(agent: &RunningAgent) -> HostFacts {
     let reading = tokio::task::spawn_blocking(move || read_usage(&data_dir, memory));
     let read = tokio::time::timeout(DISK_TIMEOUT, reading).await;
     let mut facts = read.ok().and_then(Result::ok).unwrap_or_default();
-    if connections::has_refused_lately() {
+    if connections::is_refusing() {
         // The connections have only a share of the descriptors, so the count of all would not show it.
         facts.note_usage(Resource::Files, 1, 1);
     }

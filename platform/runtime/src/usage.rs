@@ -32,7 +32,14 @@ pub fn memory() -> Memory {
 #[must_use]
 pub fn open_files() -> Option<usize> {
     #[cfg(target_os = "linux")]
-    return fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count().saturating_sub(1));
+    return match fs::read_dir("/proc/self/fd") {
+        Ok(entries) => Some(entries.count().saturating_sub(1)),
+        // Not even the one that counts them is left.
+        Err(error) if error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()) => {
+            Some(crate::limits::open_files())
+        }
+        Err(_) => None,
+    };
     #[cfg(not(target_os = "linux"))]
     return of_process(sysinfo::Process::open_files).flatten();
 }

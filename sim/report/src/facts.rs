@@ -39,7 +39,7 @@ impl Facts {
     pub(super) fn new(scenario: &Scenario) -> Self {
         let config = &scenario.config;
         Self {
-            nodes: scenario.members().len(),
+            nodes: scenario.size(),
             regions: scenario.network.regions.len(),
             loss: mean_loss(scenario),
             fanout: config.gossip_nodes,

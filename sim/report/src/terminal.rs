@@ -82,18 +82,17 @@ fn of_datacenter(pool: &PoolSummary<'_>, width: usize) -> Vec<Row> {
 }
 
 fn route_lines(routes: &[RouteFigures]) -> Vec<String> {
-    let Some(width) = routes.iter().map(|it| it.heading().chars().count()).max() else {
+    if routes.is_empty() {
         return Vec::new();
-    };
-    let line = |heading: &str, cells: [String; 5]| {
+    }
+    let line = |cells: [String; 5]| {
         let cell = |(cell, label): (&String, &str)| format!("  {cell:>0$}", label.len());
-        format!(
-            "  {heading:<width$}{}",
-            cells.iter().zip(RouteFigures::LABELS).map(cell).collect::<String>()
-        )
+        format!("      {}", cells.iter().zip(RouteFigures::LABELS).map(cell).collect::<String>())
     };
-    let head = [String::new(), line("clients", RouteFigures::LABELS.map(String::from))];
-    let rows = routes.iter().map(|it| line(&it.heading(), it.cells()));
+    let head = [String::new(), line(RouteFigures::LABELS.map(String::from))];
+    // The figures alone nearly fill 100 columns, so each heading has a line of its own.
+    let rows =
+        routes.iter().flat_map(|it| [format!("  clients {}", it.heading()), line(it.cells())]);
     head.into_iter().chain(rows).chain(["  Times are the worst of all seeds.".into()]).collect()
 }
 

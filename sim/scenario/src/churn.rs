@@ -153,6 +153,14 @@ mod tests {
     }
 
     #[test]
+    fn a_bridge_that_a_count_has_chosen_survives_and_replacements_do_not_enlarge_the_cluster() {
+        let pool =
+            parse("churn = '1/s'\nfault = [{ at = '20s', partition = { bridge = 1 } }]", &[])
+                .unwrap();
+        assert_eq!((crate::sides::bridges(&pool).len(), pool.size()), (1, 10));
+    }
+
+    #[test]
     fn servers_senders_and_crashed_hosts_do_not_depart() {
         let rest = "servers = 3\nchurn = '1/5s'\nfault = [{ at = '1s', crash = 1 }]\n\
                     work = [{ at = '60s', event = 'e', from = 'host4' }, { at = '1s', put = 'k' }]";

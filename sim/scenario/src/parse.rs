@@ -149,8 +149,7 @@ fn build(
     settings.coalesce_events(&workload, servers.is_some(), problems);
     let script = script.finish(servers.is_some(), problems);
     if let Start::Warm = start {
-        let members = specs.partition_point(|spec| spec.claim.is_none());
-        settings.check_warm(&specs[..members], problems);
+        settings.check_warm(&specs[..names.members().len()], problems);
     }
     lives::check((&start, &arrivals.boots), &specs, &takers, &faults, &workload, &names, problems);
     let faults = fault::without_roles(faults);
@@ -183,6 +182,7 @@ fn build(
         buggify_driver: settings.buggify_driver,
         sampled_from: (!settings.exact_bytes).then_some(crate::sampling::NODES_MIN),
         arrivals: arrivals.boots,
+        replacements: names.replacements().count(),
         script,
         ..Scenario::new(specs, settings.config.clone(), network, duration?)
     };

@@ -184,6 +184,15 @@ mod tests {
     }
 
     #[test]
+    fn a_share_of_one_region_takes_no_host_that_another_region_names() {
+        let rest = "regions = ['a', { name = 'b', nodes = '50%' }, { name = 'c', nodes = 'host16..host25' }]";
+        let spec = Spec::of(&text(rest));
+        let sizes =
+            [0, 1, 2].map(|at| spec.root().nodes.iter().filter(|it| it.region == at).count());
+        assert_eq!(sizes, [5, 15, 10]);
+    }
+
+    #[test]
     fn a_restart_begins_with_the_hosts_that_are_down() {
         let both =
             victims("fault = [{ at = '1s', crash = '10%' }, { at = '9s', restart = '10%' }]");

@@ -26,6 +26,10 @@ pub(super) fn read(
         );
         fields.truncate(REGIONS_MAX);
     }
+    // A count must not take a host that another region names.
+    for item in fields.iter().filter_map(|it| it.item.get("nodes")) {
+        names.note_names_in(item);
+    }
     for one in fields {
         let index = u16::try_from(regions.len()).unwrap_or(u16::MAX);
         let name = if let Value::String(text) = &one.item.value {

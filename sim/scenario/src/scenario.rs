@@ -65,6 +65,8 @@ pub struct Scenario {
     pub sampled_from: Option<usize>,
     /// The members that boot later than the start plan says, with their times.
     pub arrivals: BTreeMap<NodeIndex, Nanos>,
+    /// How many of the members take the place of another under `churn`.
+    pub replacements: usize,
     pub script: Script,
     /// For the WAN pool: in any datacenter.
     pub has_token_clients: bool,
@@ -108,6 +110,7 @@ impl Scenario {
             buggify_driver: false,
             sampled_from: Some(sampling::NODES_MIN),
             arrivals: BTreeMap::new(),
+            replacements: 0,
             script: Script::default(),
             has_token_clients: false,
             compare_with_serf: false,
@@ -149,6 +152,11 @@ impl Scenario {
     #[inline]
     pub fn members(&self) -> &[NodeSpec] {
         &self.nodes[..self.nodes.partition_point(|spec| spec.claim.is_none())]
+    }
+
+    /// The number of members, where a host and its replacements count as one.
+    pub fn size(&self) -> usize {
+        self.members().len() - self.replacements
     }
 
     /// The name that a node carries in the protocol.

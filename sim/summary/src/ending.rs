@@ -3,7 +3,8 @@
 use serde::Serialize;
 use uwasa_sim_engine::results::statistic::{Quantiles, Sample};
 use uwasa_sim_scenario::figures::{
-    ENDED_CONVERGED, ENDED_SPLIT, ENDED_WITH_LEADER, FORMED_AT, Metric, Name, Unit, WITHOUT_LEADER,
+    ENDED_CONVERGED, ENDED_SPLIT, ENDED_WITH_LEADER, EVENTS_TRAVELLING, FORMED_AT, Metric, Name,
+    Unit, WITHOUT_LEADER,
 };
 
 use crate::figures::brief;
@@ -20,6 +21,9 @@ pub struct Ending {
     pub without_leader: usize,
     /// The seeds with any outage that had not ended, be it of the leader or of some clients.
     pub outage: usize,
+    /// In some seed, an event was still travelling.
+    #[serde(skip)]
+    pub has_travelling_events: bool,
     /// The seeds whose state is unknown, because the rows of sweeps up to 0.2.0 have only the outages of clients.
     #[serde(skip)]
     unknown: usize,
@@ -49,6 +53,7 @@ impl Ending {
         };
         let has = |metric, value| of(metric).any(|it| it == Sample::Is(value));
         self.seeds += 1;
+        self.has_travelling_events |= of(EVENTS_TRAVELLING).any(|it| it.value() > Some(0.0));
         self.converged += usize::from(has(ENDED_CONVERGED, 1.0) && !has(ENDED_CONVERGED, 0.0));
         self.split += usize::from(has(ENDED_SPLIT, 1.0));
         self.without_leader += usize::from(has(ENDED_WITH_LEADER, 0.0));

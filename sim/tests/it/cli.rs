@@ -65,7 +65,7 @@ fn a_split_network_is_told_by_how_long_it_took_to_be_whole_again() {
                  [[fault]]\nat = \"5s\"\nfor = \"40s\"\npartition = [0.5, 0.5]\n";
     write(&dir, "split.toml", split);
     let out = text(&sim(&dir, &["run", "split.toml"]).stdout);
-    let line = out.lines().find(|line| line.contains("converged")).expect("a line");
+    let line = out.lines().find(|line| line.starts_with("  converged")).expect("a line");
     assert!(line.contains("worst ") && line.contains("the last fault (at 45.0 s)"), "{line}");
     let line = out.lines().find(|line| line.contains("members seen")).expect("a line");
     assert!(line.contains(" 8, ") && line.contains(" 4 "), "{line}");

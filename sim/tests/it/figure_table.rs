@@ -30,6 +30,11 @@ work = [
 ]
 fault = [{ at = '10s', for = '80s', partition = [0.5, 0.5] }, { at = '130s', crash = 'host8' }]";
 
+const ARRIVALS: &str = "
+nodes = 4
+duration = '10s'
+node = [{ nodes = 'host4', at = '2s' }]";
+
 const SERVERS: &str = "
 nodes = 5
 servers = 3
@@ -145,7 +150,7 @@ fn agrees_everywhere(case: &str, scenario: &str, all: &[(Name, f64)]) {
 #[test]
 fn every_figure_can_be_expected_swept_compared_and_tuned_in_its_unit() {
     let mut lacking = Vec::from_iter(figures::all());
-    for (case, rest) in [("gossip", GOSSIP), ("servers", SERVERS)] {
+    for (case, rest) in [("gossip", GOSSIP), ("arrivals", ARRIVALS), ("servers", SERVERS)] {
         let scenario = format!("title = 't'{rest}");
         let all = largest(&scenario);
         lacking.retain(|row| all.iter().all(|it| it.0.metric != *row));

@@ -31,10 +31,12 @@ fn read(file: PathBuf) -> String {
     fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
 }
 
-/// The zone of each host.
+/// The zone of each server, and then those of the other hosts in the order of the alphabet.
 fn zones(spec: &Spec) -> String {
     let zone = |host: u16| spec.root().network.regions[usize::from(host)].as_str();
-    Vec::from_iter(spec.root().members().iter().map(|it| zone(it.region))).join(" ")
+    let mut all = Vec::from_iter(spec.root().members().iter().map(|it| zone(it.region)));
+    all[spec.root().servers().map_or(0, |it| it.count as usize)..].sort_unstable();
+    all.join(" ")
 }
 
 fn serf_list(dir: &Path, tags: &[Value]) {
@@ -68,6 +70,11 @@ fn the_list_of_serf_gives_live_hosts_zones_and_the_size_of_tags_but_no_value() {
     let written = read(dir.join("cluster.toml"));
     let spec = Spec::of(&written);
     assert_eq!(zones(&spec), "east north north west west");
+    let larger = Spec::parse(&written, "c.toml".as_ref(), &["nodes=50".into()]).expect("it scales");
+    assert_eq!(
+        ["east", "north", "west"].map(|it| zones(&larger).matches(it).count()),
+        [10, 20, 20]
+    );
     assert_eq!(spec.root().members()[0].tags.get("build").map(str::len), Some("2027.01.1".len()));
     assert!(["127.0.0", "web", "2027"].iter().all(|it| !written.contains(it)), "{written}");
 }
@@ -121,7 +128,7 @@ fn hosts_without_the_tag_get_a_zone_and_an_address_in_a_tags_name_is_replaced() 
     let said = output(&dir, &["init", "--members", "m.json", "--zone-key", "zone"]);
     assert!(said.contains("the 1 host without `zone`"), "{said}");
     let written = read(dir.join("cluster.toml"));
-    assert_eq!(zones(&Spec::of(&written)), "no zone a a");
+    assert_eq!(zones(&Spec::of(&written)), "a a no zone");
     assert!(!written.contains("192.0.2"), "{written}");
     serf_list(&dir, &["eu-1", "us-1", "EU-1 "].map(|it| json!({ "zone": it })));
     let said = output(&dir, &["init", "typo", "--members", "m.json", "--zone-key", "zone"]);

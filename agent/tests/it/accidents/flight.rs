@@ -107,13 +107,15 @@ fn a_disk_that_refuses_writes_costs_only_the_recording_and_only_while_it_refuses
         serde_json::from_str::<Explanation>(&agent.does(&["why", "-format=json", name]))
             .expect("JSON")
     };
+    // The limit also stops the file that has the agent's output.
+    let log = agent.start_command(Ours, &["monitor"]);
     limit_files_to(Some(0));
     let unwritten = fail("b");
     assert!(unwritten.incidents.len() == 1 && !unwritten.notes.is_empty(), "{unwritten:?}");
-    agent.process.wait_for_stdout("The flight recorder cannot write");
+    log.wait_for_stdout("The flight recorder cannot write");
 
     limit_files_to(None);
     let written = fail("c");
-    agent.process.wait_for_stdout(&format!("The flight recorder writes {} again", path.display()));
+    log.wait_for_stdout(&format!("The flight recorder writes {} again", path.display()));
     assert_eq!(recorded_cause(&path, "c"), written.cause);
 }

@@ -114,12 +114,27 @@ impl Examination {
 
     /// `members` and `own` are those of the present, because members may have left and a leader may have been elected meanwhile.
     #[must_use]
-    pub fn finish(self, members: BTreeMap<String, Member>, own: Report, now: Instant) -> Survey {
+    pub fn finish(
+        self,
+        members: BTreeMap<String, Member>,
+        mut own: Report,
+        now: Instant,
+    ) -> Survey {
+        let has_tried_leader = self.has_tried_leader() || own.is_of_tried_leader(&self.asked);
+        // Another examination may have just begun new trials.
+        own.is_trying &= self.is_unproven(&self.asked);
         let aged =
             |(name, (at, report)): (_, (_, Report))| (name, report.aged(now.nanos_since(at)));
         let mut reports: BTreeMap<_, _> = self.reports.into_iter().map(aged).collect_tree();
         reports.insert(self.asked.clone(), own);
-        Survey { asked: self.asked, members, reports, paths: self.paths, join_error: None }
+        Survey {
+            asked: self.asked,
+            members,
+            reports,
+            paths: self.paths,
+            join_error: None,
+            has_tried_leader,
+        }
     }
 
     fn is_silent(&self, name: &str) -> bool {
@@ -133,11 +148,13 @@ impl Examination {
 
     /// Whether the leader has reported. Among servers that send no report, the word of any agent must do.
     fn has_leader(&self) -> bool {
-        let mut reports = self.reports.iter();
-        if self.members.values().any(Member::is_foreign_server) {
-            return reports.any(|(_, (_, report))| report.has_leader);
-        }
-        reports.any(|(name, (_, report))| report.is_of_tried_leader(name))
+        self.has_tried_leader()
+            || self.members.values().any(Member::is_foreign_server)
+                && self.reports.values().any(|(_, report)| report.has_leader)
+    }
+
+    fn has_tried_leader(&self) -> bool {
+        self.reports.iter().any(|(name, (_, report))| report.is_of_tried_leader(name))
     }
 
     fn broken(&self) -> impl Iterator<Item = (&String, &Path)> {
@@ -256,6 +273,14 @@ mod tests {
             steps.iter().any(|it| matches!(it, Step::Query(query) if &*query.name == QUERY))
         };
         assert_eq!(Vec::from_iter((0..7).filter(asks)), [2, 4, 6]);
+    }
+
+    #[test]
+    fn a_leader_that_hands_over_at_the_end_has_still_given_evidence() {
+        let follower = Report { has_leader: true, ..Report::default() };
+        assert!(
+            with_one_silent(1).finish(BTreeMap::new(), follower, Instant::ZERO).has_tried_leader
+        );
     }
 
     #[test]

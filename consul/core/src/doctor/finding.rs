@@ -136,7 +136,7 @@ pub struct Assessment {
     pub status: Severity,
     /// The critical ones come first.
     pub findings: Vec<Finding>,
-    /// The live members without a report.
+    /// The live members without a report, or whose trials had no result in time.
     pub unexamined: Vec<String>,
     pub summary: Summary,
 }

@@ -57,7 +57,7 @@ pub struct Report {
     /// How many of its registrations the catalog has refused for 5 s or more.
     #[serde(skip_serializing_if = "is_default")]
     pub refused: BTreeMap<RefusalCause, usize>,
-    /// The work that has not succeeded for 5 s or more.
+    /// The work that has not succeeded for some seconds.
     #[serde(skip_serializing_if = "is_default")]
     pub failures: Vec<Failure>,
     /// A trial has neither succeeded nor failed yet, so the agent must be asked again.
@@ -78,6 +78,8 @@ pub enum Trial {
     Commit,
     /// The agent answers a DNS query with its default token.
     Lookup,
+    /// The same with the token `dns`, if that is another one.
+    LookupAsDns,
     /// A server asks this other datacenter.
     Ask(String),
 }

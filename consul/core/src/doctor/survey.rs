@@ -89,6 +89,8 @@ pub struct Survey {
     pub paths: BTreeMap<String, Path>,
     /// Why its last attempt to join has failed.
     pub join_error: Option<String>,
+    /// A leader has reported that its trials have ended, even if it has handed over since.
+    pub has_tried_leader: bool,
 }
 
 impl Survey {

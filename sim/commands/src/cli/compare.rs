@@ -110,6 +110,8 @@ struct Side<'a> {
     sets: &'a [String],
     config_hash: String,
     ended: &'a Ending,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    caveats: Vec<uwasa_sim_scenario::Caveat>,
 }
 
 /// Loads both scenarios, each with the shared configuration files and then its own.
@@ -161,12 +163,12 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
     let out = (!args.no_report).then(|| args.out.clone().unwrap_or_else(usual));
     let written = out.map(|out| write(&compared, sources, &out)).transpose();
     if args.json {
-        a.caveats().into_iter().chain(b.caveats()).for_each(|it| console.error(it.text));
         let side = |at: usize, spec: &Spec| Side {
             file: files[at],
             sets: &sets[at],
             config_hash: format!("{:016x}", spec.root().config_hash),
             ended: &compared.sides[at].goals.1,
+            caveats: spec.caveats(),
         };
         print_json(&compared, [side(0, &a), side(1, &b)], console);
     } else {

@@ -80,7 +80,7 @@ Exit codes:
 // The help lists the verbs in this order, which begins with the everyday ones.
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Write a scenario: one to start from, a copy of a built-in one, or that of your running cluster
+    /// Write a scenario: one to start from, a built-in one, or that of your running cluster
     Init(init::InitArgs),
     /// List the built-in and local scenarios by group, or those in a directory
     List(list::ListArgs),

@@ -61,11 +61,10 @@ impl World<'_> {
         self.plan_wake(node);
     }
 
-    /// Hashes and carries out every effect in the outbox.
+    /// Hashes and carries out every effect in the outbox. The application acts once everything is drained, so its events wait until then.
     pub(crate) fn drain(&mut self, node: NodeIndex) {
         let (now, local) = (self.fabric.now, self.local_now(node));
         let blocked = self.fabric.presence[node as usize].blocked;
-        // The application acts once everything is drained; until then its events wait.
         let (mut events, mut of_guest) = (Vec::new(), Vec::new());
         while let Some(effect) = self.outbox.pop() {
             self.digest.add(now, node, &effect);

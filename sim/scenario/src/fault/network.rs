@@ -74,7 +74,10 @@ pub(super) fn partition(block: Block<'_, '_>, problems: &mut Problems<'_>) -> Op
             Some(FaultKind::Ring { reach: u32::try_from(reach).ok()? })
         }
         (_, bridge) => {
-            let bridge_nodes = names.select_members(&bridge, problems)?;
+            let mut bridge_nodes = names.select_members(&bridge, problems)?;
+            // A count may have chosen a host that churn adds. All hosts of its place are then the bridge.
+            let places = names.replacements().filter(|it| bridge_nodes.contains(&it.0));
+            bridge_nodes.extend(Vec::from_iter(places.map(|it| it.1)));
             let others: Vec<NodeIndex> =
                 names.originals().filter(|node| !bridge_nodes.contains(node)).collect();
             if others.len() < 2 {

@@ -17,7 +17,7 @@ use crate::dns;
 use crate::doctor::Trial;
 use crate::entry::Change;
 use crate::http::TokenKind;
-use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
+use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse, Staleness};
 
 /// No examination takes longer.
 const EXAMINATION_TIME: u64 = 10 * SECOND;
@@ -33,7 +33,9 @@ fn question(datacenter: &str, agent: &str) -> RpcRequest {
     let settings = dns::Settings { domain: "consul".to_owned(), ..dns::Settings::default() };
     let bytes = message.to_vec().expect("one short question fits into a message");
     let question = DnsQuestion::new(bytes.into(), settings, agent);
-    RpcRequest::Dns(DnsQuestion { datacenter: datacenter.to_owned(), ..question })
+    // The own datacenter's leader has its own trial. That of another one must answer, as it must for most requests.
+    let staleness = if datacenter.is_empty() { Staleness::Any } else { Staleness::Leader };
+    RpcRequest::Dns(DnsQuestion { datacenter: datacenter.to_owned(), staleness, ..question })
 }
 
 /// The requests of an agent, as `consul doctor` uses them.
@@ -70,21 +72,30 @@ impl Trier<'_> {
     }
 
     fn possible_trials(&self) -> Vec<Trial> {
-        // Consul's servers would need other calls, and a datacenter that has left has no links.
-        let lookup = (!self.0.shared.consul.are_used).then_some(Trial::Lookup);
-        let commit = self.0.shared.is_leader().then_some(Trial::Commit);
-        let others = self.0.shared.wan.by_distance().into_iter();
-        lookup.into_iter().chain(commit).chain(others.map(|it| Trial::Ask(it.into()))).collect()
+        let shared = &*self.0.shared;
+        // A datacenter that has left, or that runs Consul, has no links.
+        let others = shared.wan.by_distance().into_iter();
+        let mut trials = Vec::from_iter(others.map(|it| Trial::Ask(it.into())));
+        trials.extend(shared.is_leader().then_some(Trial::Commit));
+        if !shared.consul.are_used {
+            trials.push(Trial::Lookup);
+            let differs =
+                shared.credential(TokenKind::Dns) != shared.credential(TokenKind::Default);
+            trials.extend(differs.then_some(Trial::LookupAsDns));
+        }
+        trials
     }
 
     fn submit(&mut self, trial: Trial) {
-        let node = &self.0.shared.settings.context.node;
+        let shared = &*self.0.shared;
+        let node = &shared.settings.context.node;
         let (request, credential) = match &trial {
             Trial::Commit => {
-                (RpcRequest::Apply(Change::Coordinates(Vec::new())), self.0.shared.own_credential())
+                (RpcRequest::Apply(Change::Coordinates(Vec::new())), shared.own_credential())
             }
-            Trial::Lookup => (question("", node), self.0.shared.credential(TokenKind::Dns)),
-            Trial::Ask(datacenter) => (question(datacenter, node), self.0.shared.own_credential()),
+            Trial::Lookup => (question("", node), shared.credential(TokenKind::Default)),
+            Trial::LookupAsDns => (question("", node), shared.credential(TokenKind::Dns)),
+            Trial::Ask(datacenter) => (question(datacenter, node), shared.own_credential()),
         };
         let mut task = self.0.new_task(Origin::Own(Purpose::Trial(trial)), Arc::new(request));
         task.hold = task.hold.min(HOLD_MAX);

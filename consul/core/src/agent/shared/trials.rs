@@ -7,13 +7,16 @@ use uwasa_core::time::{Instant, SECOND};
 use super::Shared;
 use crate::doctor::{Failure, Trial};
 
-/// Work that has not succeeded for this long has failed. A reconnection or a slow fsync takes less, and an examination has time to see it.
-const FAILURE_TIME: u64 = 5 * SECOND;
+/// A leader that has committed nothing for this long has stalled. That raises alerts at once, so a slow fsync must take less.
+const STALL_TIME: u64 = 5 * SECOND;
+/// Any other trial has failed after this long. An examination asks again until its end, so it still sees a later success, and it sees
+/// the failure even if its first query was lost.
+const FAILURE_TIME: u64 = 3 * SECOND;
 /// A success is evidence for this long, so that examinations share their trials.
 const EVIDENCE_TIME: u64 = 3 * SECOND;
 /// How long a report waits for trials that have just begun, so that a healthy agent is asked only once.
 const REPORT_DELAY_MAX: u64 = SECOND;
-const NO_ANSWER: &str = "no answer within 5 s";
+const NO_ANSWER: &str = "no answer in time";
 
 /// A trial that has not succeeded yet.
 pub(in crate::agent) struct Unproven {
@@ -21,6 +24,13 @@ pub(in crate::agent) struct Unproven {
     error: Option<String>,
     /// Its request is under way.
     pub(in crate::agent) is_running: bool,
+}
+
+impl Unproven {
+    fn has_failed(&self, trial: &Trial, now: Instant) -> bool {
+        now.nanos_since(self.since)
+            >= if *trial == Trial::Commit { STALL_TIME } else { FAILURE_TIME }
+    }
 }
 
 #[derive(Default)]
@@ -57,7 +67,7 @@ impl Trials {
 
     /// Whether a trial has neither succeeded nor failed yet.
     pub(super) fn is_undecided(&self, now: Instant) -> bool {
-        self.unproven.values().any(|it| now.nanos_since(it.since) < FAILURE_TIME)
+        self.unproven.iter().any(|(trial, it)| !it.has_failed(trial, now))
     }
 
     pub(in crate::agent) fn delays_report(&self, now: Instant) -> bool {
@@ -65,7 +75,7 @@ impl Trials {
     }
 
     fn has_stalled(&self, now: Instant) -> bool {
-        self.waiting_since.is_some_and(|since| now.nanos_since(since) >= FAILURE_TIME)
+        self.waiting_since.is_some_and(|since| now.nanos_since(since) >= STALL_TIME)
     }
 }
 
@@ -97,7 +107,7 @@ impl Shared {
     /// The work that has failed. A stall of the log counts without any trial, so that the gauge and autopilot see it.
     pub(super) fn failures(&self, now: Instant) -> Vec<Failure> {
         let unproven = self.trials.unproven.iter();
-        let failed = unproven.filter(|(_, it)| now.nanos_since(it.since) >= FAILURE_TIME);
+        let failed = unproven.filter(|(trial, it)| it.has_failed(trial, now));
         let mut errors: BTreeMap<&Trial, &str> = BTreeMap::new();
         if self.trials.has_stalled(now) {
             errors.insert(&Trial::Commit, "no entry was committed within 5 s");

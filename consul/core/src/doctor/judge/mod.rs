@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uwasa_core::trace::MemberStatus;
 
 use super::finding::{Assessment, Finding, Severity, Summary};
+use super::report::Report;
 use super::survey::Survey;
 
 /// Most names that a message lists.
@@ -40,9 +41,7 @@ const RULES: [fn(&Survey) -> Vec<Finding>; 15] = [
 pub fn judge(survey: &Survey) -> Assessment {
     let mut found: Vec<_> = RULES.iter().flat_map(|rule| rule(survey)).collect();
     found.extend(work::unexplained_failures(survey, &found));
-    if found.is_empty() {
-        found.extend(work::missing_evidence(survey));
-    }
+    found.extend(work::missing_evidence(survey, &found));
     // Findings that differ only in their nodes become one.
     let mut merged: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
     for it in found {
@@ -57,8 +56,10 @@ pub fn judge(survey: &Survey) -> Assessment {
         remedy,
     };
     let findings: Vec<_> = merged.into_iter().map(finding).collect();
-    let is_unexamined =
-        |name: &&String| survey.is_alive(name) && !survey.reports.contains_key(*name);
+    let is_undecided = |report: &Report| report.is_trying && report.failures.is_empty();
+    let is_unexamined = |name: &&String| {
+        survey.is_alive(name) && survey.reports.get(*name).is_none_or(is_undecided)
+    };
     Assessment {
         status: findings.first().map_or(Severity::Ok, |it| it.severity),
         findings,

@@ -21,7 +21,7 @@ fn strings(names: &[&str]) -> Vec<String> {
 
 /// `c1` is asked. Each client uses the server with its number.
 fn healthy() -> Survey {
-    let mut survey = Survey { asked: "c1".to_owned(), ..Survey::default() };
+    let mut survey = Survey { asked: "c1".to_owned(), has_tried_leader: true, ..Survey::default() };
     for (number, name) in (1..).zip(SERVERS.into_iter().chain(["c1", "c2", "c3"])) {
         let (is_server, addr) = (name.starts_with('s'), ([10, 0, 0, number], 8301).into());
         let (node_id, release) = (number.to_string(), Some("0.2.0".to_owned()));
@@ -190,18 +190,41 @@ const TROUBLES: &[Case] = &[
         "!writes_fail ",
         "s1 cannot commit a write: it broke.",
     ),
-    (|it| it.kill("s1"), "writes_unproven ", "No leader has reported"),
-    (|it| it.report("s1").is_trying = true, "writes_unproven ", "No leader has reported"),
+    (
+        |it| {
+            it.has_tried_leader = false;
+            it.report("c2").time += 60_000;
+        },
+        "writes_unproven ; clock_skew c2",
+        "No leader has reported",
+    ),
+    (
+        |it| {
+            it.fail_trial("s1", Trial::Commit);
+            it.report("s1").host.fsync = Some(6_000);
+        },
+        "!writes_fail s1",
+        "An fsync takes seconds on s1.",
+    ),
+    (
+        |it| {
+            it.fail_trial("c2", Trial::LookupAsDns);
+            it.cut(&["c2"], "s1", false);
+        },
+        "lookup_fails c2; server_port_blocked c2,s1",
+        "dns token: it broke.",
+    ),
     (|it| it.fail_trial("c2", Trial::Lookup), "lookup_fails c2", "default token: it broke."),
     (
         |it| it.fail_trial("s2", Trial::Ask("dc2".into())),
         "datacenter_unreachable s2",
-        "dc2: it broke.",
+        "dc2 fail: it broke.",
     ),
     (
         |it| {
             it.fail_trial("c2", Trial::Lookup);
             it.cut(&["c2"], "s2", true);
+            it.report("c2").has_leader = false;
             it.fail_trial("s2", Trial::Ask("dc2".into()));
             it.cut(&["s2"], "far.dc2", false);
         },
@@ -314,6 +337,7 @@ const LOOK_ALIKES: &[fn(&mut Survey)] = &[
     |it| {
         it.reports.retain(|name, _| name == "c1");
         it.member("s1").release = None;
+        it.has_tried_leader = false;
     },
     |it| it.report("s3").server = Some(ServerFacts::default()),
     |it| it.server("s3").divergence = Divergence { index: 42, servers: strings(&["s3"]) },
@@ -373,8 +397,9 @@ fn the_summary_counts_live_members_without_a_report_as_unexamined() {
         it.fail("c2");
         it.reports.remove("c3");
         it.member("c3").release = None;
+        it.report("s3").is_trying = true;
     });
-    assert_eq!(unexamined, ["c3"]);
+    assert_eq!(unexamined, ["c3", "s3"]);
     assert_eq!((summary.servers, summary.clients, summary.failed_clients), (3, 3, 1));
     assert_eq!(
         (summary.leader.unwrap(), summary.live, summary.releases["0.2.0"]),

@@ -3,13 +3,13 @@
 use toml::{Table, Value};
 use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
-use uwasa_sim_base::counted;
+use uwasa_sim_base::{count, counted, trimmed};
 use uwasa_sim_scenario::format_duration;
 
 use super::latency::Latencies;
 use super::lists::Labels;
 use super::{Census, Coordinates};
-use crate::study::scenario_text::{integer, pair, selector, stand_in, table};
+use crate::study::scenario_text::{integer, pair, stand_in, table};
 
 const HEAD: &str = "\
 # A running cluster without any fault, written by `sim init --members`. `sim rehearse FILE` plays incidents on it.
@@ -87,12 +87,23 @@ impl Census<'_> {
         let Some(key) = self.zone_key else {
             return "\n# Assumed: all hosts are in one zone. `--zone-key KEY` reads the zones from a tag.\n".into();
         };
-        let region = |(name, hosts): (&String, &Vec<usize>)| {
-            let nodes = selector(hosts, &|host| format!("host{}", host + 1));
-            table([("name", name.as_str().into()), ("nodes", nodes)])
+        // The clients are a share, so that the zones keep their proportions when `nodes` changes. The first zone gets the rest.
+        let region = |(position, (name, hosts)): (usize, (&String, &Vec<usize>))| {
+            let (servers, clients) = hosts.split_at(hosts.partition_point(|it| *it < self.servers));
+            let mut nodes = Vec::from_iter(servers.iter().map(|it| format!("host{}", it + 1)));
+            let percent = 100.0 * count(clients.len()) / count(self.hosts.len());
+            nodes.extend((position > 0 && percent > 0.0).then(|| trimmed(percent, 4) + "%"));
+            if nodes.is_empty() {
+                return name.as_str().into();
+            }
+            table([("name", name.as_str().into()), ("nodes", nodes.into())])
         };
-        format!("\n# Measured: the zones, from `{}`.\n", shown(key, ""))
-            + &pair("regions", Vec::from_iter(self.zones.iter().map(region)))
+        let sizes = Vec::from_iter(self.zones.values().map(|it| it.len().to_string())).join(", ");
+        format!(
+            "\n# Measured: the zones, from `{}`. Their numbers of hosts: {sizes}.\n\
+             # A zone names its servers, and its clients are a share of all hosts. All other hosts are in the first zone.\n",
+            shown(key, "")
+        ) + &pair("regions", Vec::from_iter(self.zones.iter().enumerate().map(region)))
     }
 
     fn assumed_network(&self) -> String {

@@ -224,7 +224,9 @@ fn zone_cut(cluster: &Cluster<'_>, group: &[&Zone]) -> Incident {
     it.duration += MINUTE;
     it.questions.push(&ask::OWN_SIDE);
     if cluster.servers() > 0 {
-        it.questions.insert(1, &ask::WRITES_OUTSIDE);
+        // A full screen drops the later questions, and a cut that takes the quorum matters more than any merge.
+        let takes_quorum = 2 * zone.servers >= cluster.servers();
+        it.questions.insert(usize::from(!takes_quorum), &ask::WRITES_OUTSIDE);
         let mut writers = writers(cluster, Some(zone));
         // The cut ends after a minute, and a returning server may then cause one more election.
         let until = BEGIN + MINUTE + failover_time(cluster);

@@ -91,14 +91,15 @@ struct Spread {
 }
 
 impl Spread {
-    /// The corners of the median or of the worst curve, up to the time `end`.
+    /// The corners of the median or of the worst curve. A whole one goes on until the time `end`. Any other one stops at its last step,
+    /// because the run may have ended there.
     fn staircase(&self, which: usize, end: f64) -> Vec<(f64, f64)> {
         let (mut corners, mut height) = (vec![(0.0, 0.0)], 0.0);
         for (time, level) in self.times.iter().map_while(|it| it[which]).zip(levels()) {
             corners.extend([(time, height), (time, f64::from(level))]);
             height = f64::from(level);
         }
-        corners.push((end, height));
+        corners.extend(self.times.iter().all(|it| it[which].is_some()).then_some((end, height)));
         corners
     }
 }

@@ -34,6 +34,9 @@ pub(crate) struct Verdicts {
     /// For each set, whether it has an outage that has not ended, and whether it has converged.
     is_down: Vec<bool>,
     has_converged: Vec<bool>,
+    /// For each set, the state in which it ended, and whether an event was still travelling then.
+    states: Vec<String>,
+    is_travelling: Vec<bool>,
     /// The first of the sets that ended worst.
     worst: Option<(usize, Ending)>,
 }
@@ -47,6 +50,8 @@ impl Verdicts {
         }
         self.is_down.push(ending.outage > 0);
         self.has_converged.push(ending.has_converged());
+        self.states.push(ending.state());
+        self.is_travelling.push(ending.has_travelling_events);
         for topic in 0..TOPICS.len() {
             let mut own = goals.0.iter().filter(|it| topic_of(it) == topic).peekable();
             self.applies[topic].extend(own.peek().map(|_| self.holds[topic].len()));
@@ -102,12 +107,29 @@ impl Verdicts {
         let text = match ending.severity() {
             _ if is_single => format!("The cluster ended {own}."),
             (false, false, 0.0) => all.replacen("converged", &ending.state(), 1),
-            _ => format!("{all} With {}, it ended {own}.", name(*worst)),
+            _ if self.states.iter().all(|it| *it == ending.state()) => format!(
+                "The cluster ended {} {}. At worst, with {}, it ended {own}.",
+                ending.state(),
+                place(&vec![true; self.states.len()]),
+                name(*worst)
+            ),
+            _ => format!("{all} At worst, with {}, it ended {own}.", name(*worst)),
         };
         findings.extend(
             ending.is_known().then(|| Finding { is_good: ending.trouble().is_none(), text }),
         );
+        findings.extend(self.travelling(place));
         findings
+    }
+
+    /// The time of such an event reads "never", although it is not lost.
+    fn travelling(&self, place: &dyn Fn(&[bool]) -> String) -> Option<Finding> {
+        self.is_travelling.contains(&true).then(|| {
+            let is_single = self.is_travelling.len() == 1;
+            let place = if is_single { String::new() } else { format!(" {}", place(&self.is_travelling)) };
+            let text = format!("An event was still travelling at the end{place}. A longer run would tell whether it arrives.");
+            Finding { is_good: false, text }
+        })
     }
 }
 

@@ -277,9 +277,11 @@ mod tests {
 
     #[test]
     fn every_usual_value_is_valid_and_is_read_back() {
-        let subject =
-            Subject::of("servers = 3\nconfig = { probe_timeout = '50ms', probe_interval = '15s' }");
         for Known { key, ladder, read, .. } in KNOWN {
+            // With servers, the settings that only `serf` has are refused.
+            let servers = if key.starts_with("config.") { "" } else { "servers = 3" };
+            let config = "config = { probe_timeout = '50ms', probe_interval = '15s' }";
+            let subject = Subject::of(&format!("{servers}\n{config}"));
             for value in ladder.split(' ') {
                 let spec = subject.with(&[format!("{key}={value}")]).unwrap();
                 assert_eq!(read(spec.root()).as_deref(), Some(value), "{key}");

@@ -39,7 +39,8 @@ impl Tuning<'_> {
 
     /// Names the size for which the result holds.
     pub(crate) fn scope(&self) -> String {
-        let hosts = counted(self.best_spec().members_len(), "host");
+        let hosts = self.best_spec().datacenters.iter().map(|it| it.size()).sum::<usize>();
+        let hosts = counted(hosts, "host");
         format!(
             "This holds for {hosts}. Timeouts grow with the cluster, so search again for another size."
         )

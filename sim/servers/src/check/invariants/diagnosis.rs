@@ -202,6 +202,7 @@ mod tests {
         let mut stand = Stand::of("diagnosis", "work = [{ at = '0s', doctor = 'host1' }]");
         stand.observe(0, 0, &ServerFact::Membership { voters: vec![0, 1, 2], learners: vec![] });
         (0..5).for_each(|host| _ = stand.observe(0, host, &ServerFact::Host(HostState::Up)));
+        stand.observe(0, 0, &ServerFact::Leads { term: 1 });
         stand
     }
 
@@ -259,7 +260,9 @@ mod tests {
         let answer = |at, findings: &Findings| {
             let mut stand = cluster();
             (1..3).for_each(|host| _ = stand.observe(1, host, &ServerFact::Host(HostState::Off)));
-            ask(stand.observe(3, 0, &ServerFact::Follows), at, findings, &[])
+            // A leader that has just stepped down has given evidence, so only the lost quorum speaks against OK.
+            stand.observe(at, 0, &ServerFact::Reached { index: 1 });
+            ask(stand.observe(at, 0, &ServerFact::Follows), at, findings, &[])
         };
         assert_eq!(answer(30, &[]) + &answer(31, &[("no_leader", vec![])]), "");
         assert!(answer(31, &[]).ends_with("finds a leader, although 2 of 3 voters are down"));

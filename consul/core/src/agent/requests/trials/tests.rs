@@ -1,7 +1,7 @@
 //! What the trials do to a cluster, and what the reports say of them.
 
 use crate::agent::Input;
-use crate::agent::net::{CLIENT, Net, PRIMARY, SECONDARY};
+use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT, SECONDARY};
 use crate::doctor::{Failure, HostFacts, Report, Trial};
 use crate::http::TokenKind;
 
@@ -50,6 +50,19 @@ fn a_default_token_fails_only_if_it_does_not_exist() {
             assert_eq!(failures(net, agent), Vec::from_iter(expected));
         }
     }
+}
+
+#[test]
+fn a_valid_dns_token_does_not_hide_a_deleted_default_token() {
+    let net = &mut Net::new();
+    let (mut tokens, now) = (net.agent(CLIENT).gate().settings.tokens.clone(), net.now);
+    tokens.insert(TokenKind::Dns, ROOT.into());
+    tokens.insert(TokenKind::Default, "22222222-2222-4222-8222-222222222222".into());
+    net.agent(CLIENT).set_tokens(tokens, now);
+    assert_eq!(
+        Vec::from_iter(failures(net, CLIENT).into_iter().map(|it| it.trial)),
+        [Trial::Lookup]
+    );
 }
 
 #[test]
