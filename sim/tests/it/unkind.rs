@@ -114,7 +114,7 @@ fn mistakes_name_their_remedy() {
 #[test]
 fn each_released_bug_of_servers_shows_in_a_small_world_that_passes_without_it() {
     let bugs = [
-        ("raft_late_append", 7, "acknowledged"),
+        ("raft_late_append", 1, "acknowledged"),
         ("cloned_server_disk", 1, "membership"),
         ("new_servers_bootstrap_again", 1, "one_cluster"),
         ("pruned_server_still_votes", 1, "membership"),
@@ -152,9 +152,9 @@ fn the_general_swarm_finds_each_released_bug_within_2000_seeds() {
             "operation: the originals boot first after a power failure",
         ),
         ("recover_stays_armed", 443, "operation: recovery at the wrong time"),
-        ("rollback_keeps_the_index", 753, "operation: rollback of all servers"),
+        ("rollback_keeps_the_index", 85, "operation: rollback of all servers"),
         ("primary_rebuilt_acls", 18, "ACL primary datacenter rebuilt"),
-        ("revoked_right_returns", 178, "ACL client cut off"),
+        ("revoked_right_returns", 366, "ACL client cut off"),
         ("retired_seed_reused", 92, "fault seed address reused"),
     ];
     bugs.par_iter().for_each(|&(name, seed, label)| {

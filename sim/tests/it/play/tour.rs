@@ -158,7 +158,7 @@ fn nodes_fail_and_partitions_heal(page: &mut Page) {
 }
 
 fn servers_show_their_roles(page: &mut Page) {
-    page.run("title = 'Lock'\nnodes = 4\nservers = 3\nduration = '20s'\nwork = [{ at = '0s', lock = 'job', clients = 1, hold = '15s' }]");
+    page.run("title = 'Lock'\nnodes = 4\nservers = 3\nstart = 'cold'\nduration = '20s'\nwork = [{ at = '0s', lock = 'job', clients = 1, hold = '15s' }]");
     page.shows("servers", "No leader · 0 of 4");
     page.set("time", "8");
     page.shows("servers", "4 of 4 hosts can write · host4 holds the lock “job”");
