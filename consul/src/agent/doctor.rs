@@ -66,7 +66,7 @@ async fn follow_host(agent: Arc<RunningAgent>) {
 pub(crate) async fn examine(agent: &RunningAgent) -> Assessment {
     let (pool, driver) = (&agent.gossip.lan, &agent.driver);
     // The agent answers its own query too, which replaces this first report once its trials have ended.
-    agent.driver.handle(Input::Examined);
+    begin_trials(agent);
     let (own, known) = (report(agent).await, members(agent).await);
     let (mut examination, first) = Examination::begin(&agent.config.node, known, own, driver.now());
     let (sender, mut records) = mpsc::unbounded_channel();
@@ -111,9 +111,14 @@ pub(crate) async fn examine(agent: &RunningAgent) -> Assessment {
     judge(&survey)
 }
 
+fn begin_trials(agent: &RunningAgent) {
+    let staleness = agent.dns.get().map(|dns| dns.staleness()).unwrap_or_default();
+    agent.driver.handle(Input::Examined(staleness));
+}
+
 /// Begins this agent's trials, and waits for as long as its report should.
 async fn try_work(agent: &RunningAgent) {
-    agent.driver.handle(Input::Examined);
+    begin_trials(agent);
     while agent.driver.with(|it, now| it.reporter(now).awaits_trials()) {
         tokio::time::sleep(TRIAL_POLL_INTERVAL).await;
     }

@@ -86,6 +86,11 @@ impl Dns {
         self.options().settings.domain.clone()
     }
 
+    /// Whose catalog may answer.
+    pub(crate) fn staleness(&self) -> uwasa_consul_core::rpc::Staleness {
+        self.options().staleness
+    }
+
     fn options(&self) -> Arc<Options> {
         Arc::clone(&self.options.read().unwrap_or_else(PoisonError::into_inner))
     }

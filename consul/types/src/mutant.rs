@@ -83,6 +83,10 @@ pub enum Mutant {
     HistoryCrossesGap,
     /// A server answers with the caller's index rather than a lower one, even if a rollback has changed the data.
     RollbackKeepsTheIndex,
+    /// An examination of `consul doctor` takes a leader's word, and makes it commit nothing.
+    DoctorSkipsCommit,
+    /// A leader that has once stalled reports that for as long as it leads.
+    DoctorKeepsStall,
 }
 
 impl Mutant {
@@ -124,6 +128,8 @@ impl Mutant {
         (Self::HistorySkipsSegment, "history_skips_segment"),
         (Self::HistoryCrossesGap, "history_crosses_gap"),
         (Self::RollbackKeepsTheIndex, "rollback_keeps_the_index"),
+        (Self::DoctorSkipsCommit, "doctor_skips_commit"),
+        (Self::DoctorKeepsStall, "doctor_keeps_stall"),
     ];
 
     /// Those in ACLs.

@@ -79,3 +79,40 @@ fn a_service_that_the_catalog_has_lost_returns_with_its_check_and_leaves_no_find
         work = [{ at = '40s', doctor = 'host1' }, { at = '98s', doctor = 'host1' }]";
     assert_eq!(answers(keys), ["at 40s, found nothing wrong.", "at 98s, found nothing wrong."]);
 }
+
+#[test]
+fn a_copy_of_the_only_server_that_serves_is_a_leader_like_a_moved_one() {
+    let keys = "servers = { count = 1, spare = 1 }\nduration = '40s'
+        work = [{ at = '37s', doctor = 'host5' }]
+        fault = [
+          { at = '500ms', for = '1s', partition = 'host1' },
+          { at = '1s', clone_disk = 'host1', to = 'host2', stray = true },
+          { at = '2s', crash = 'host1' },
+        ]";
+    assert_eq!(answers(keys).len(), 1);
+}
+
+#[test]
+fn the_checker_finds_an_unfounded_ok_and_a_finding_that_outlasts_its_cause() {
+    for (mutant, keys, flaw) in [
+        (
+            "doctor_skips_commit",
+            "duration = '30s'\nwork = [{ at = '20s', doctor = 'host5' }]
+            fault = [{ at = '10s', hang_disk = 'host1..host3' }]",
+            "is OK, although no leader has committed anything",
+        ),
+        (
+            "doctor_keeps_stall",
+            "duration = '90s'\nwork = [{ at = '11s', doctor = 'host5' }, { at = '80s', doctor = 'host5' }]
+            fault = [{ at = '10s', for = '10s', hang_disk = 'host1..host3' }]",
+            "reports writes_fail about [] without a cause",
+        ),
+    ] {
+        let text = |servers: &str| {
+            format!("title = 't'\nnodes = 5\nconfig.coordinates = false\nservers = {servers}\n{keys}")
+        };
+        let planted = trial(&Spec::of(&text(&format!("{{ count = 3, mutant = '{mutant}' }}"))), 1);
+        assert!(format!("{:?}", planted.failure("diagnosis")).contains(flaw), "{mutant}");
+        assert_eq!(trial(&Spec::of(&text("3")), 1).failures, [], "{mutant}");
+    }
+}

@@ -102,12 +102,18 @@ pub enum ChoiceFact {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DoctorFact {
     Begins,
-    Answers {
-        /// The code of each finding, with the hosts that it blames.
-        findings: Vec<(&'static str, Vec<NodeIndex>)>,
-        /// The live members that announce a release with reports, and have sent none.
-        silent: Vec<NodeIndex>,
-        /// A live server stands for another program, which no examination can try.
-        has_foreign_server: bool,
-    },
+    Answers(Box<DoctorAnswer>),
+}
+
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub struct DoctorAnswer {
+    /// The code of each finding, with the hosts that it blames.
+    pub findings: Vec<(&'static str, Vec<NodeIndex>)>,
+    /// The live members that have sent a report with the results of their trials.
+    pub examined: Vec<NodeIndex>,
+    /// The live members that announce a release with reports, and have sent none.
+    pub silent: Vec<NodeIndex>,
+    pub leader: Option<NodeIndex>,
+    /// A live server stands for another program, which no examination can try.
+    pub has_foreign_server: bool,
 }

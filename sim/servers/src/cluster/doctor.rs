@@ -6,13 +6,14 @@ use uwasa_consul_core::agent::Input;
 use uwasa_consul_core::doctor::{
     Assessment, Examination, Finding, HostFacts, Member, QUERY, Report, Step, Survey, judge, listed,
 };
+use uwasa_consul_core::rpc::Staleness;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::command::Command;
 use uwasa_core::io::QueryId;
 use uwasa_core::wire;
 use uwasa_sim_base::nanos_text;
 use uwasa_sim_engine::fact::ServerFact;
-use uwasa_sim_engine::fact::guard::DoctorFact;
+use uwasa_sim_engine::fact::guard::{DoctorAnswer, DoctorFact};
 use uwasa_sim_engine::world::application::Effect;
 use uwasa_sim_engine::world::host::ProcessId;
 use uwasa_sim_engine::world::tap::Tapped;
@@ -83,12 +84,12 @@ impl Examiner<'_> {
         let Some(process) = self.0.process(host) else { return };
         match (work, &mut process.examination) {
             (Work::Take(Tapped::Query(query)), _) => {
-                process.agent.handle(Input::Examined, now);
+                process.agent.handle(Input::Examined(Staleness::Any), now);
                 self.respond(host, query.id, context);
             }
             (Work::Respond(query), _) => self.respond(host, query, context),
             (Work::Begin, None) => {
-                process.agent.handle(Input::Examined, now);
+                process.agent.handle(Input::Examined(Staleness::Any), now);
                 let (members, own) = (self.members(host, context), self.own_report(host, context));
                 let (examination, first) = Examination::begin(name, members, own, now);
                 if let Some(process) = self.0.process(host) {
@@ -213,9 +214,12 @@ fn as_fact(survey: &Survey, assessment: &Assessment, context: &Context<'_>) -> D
     let host = |name: &String| Some(context.pool.find(name)?.0);
     let blamed = |it: &Finding| (it.code.as_str(), it.nodes.iter().filter_map(host).collect());
     let silent = assessment.unexamined.iter().filter(|it| survey.members[*it].release.is_some());
-    DoctorFact::Answers {
+    let examined = survey.reports.keys().filter(|it| !assessment.unexamined.contains(it));
+    DoctorFact::Answers(Box::new(DoctorAnswer {
+        examined: examined.filter_map(host).collect(),
+        leader: assessment.summary.leader.as_ref().and_then(host),
         findings: assessment.findings.iter().map(blamed).collect(),
         silent: silent.filter_map(host).collect(),
         has_foreign_server: survey.members.values().any(Member::is_foreign_server),
-    }
+    }))
 }

@@ -178,7 +178,7 @@ impl Agent {
             Input::Login(report) => self.requests().continue_logins(report),
             Input::Claim(payload) => self.connections().on_claim(&payload),
             Input::HostFacts(facts) => self.shared.note_host_facts(*facts),
-            Input::Examined => Trier(self.requests()).begin(),
+            Input::Examined(staleness) => Trier(self.requests()).begin(staleness),
             Input::Leave => self.membership().begin_leave(),
             Input::GossipLeft => self.membership().on_gossip_left(),
             Input::Server(output) => self.on_server_output(output),

@@ -183,8 +183,8 @@ pub enum Input {
     Claim(Vec<u8>),
     /// On a server, every few seconds: what the driver has read of the host, for the report that the other servers get.
     HostFacts(Box<HostFacts>),
-    /// `consul doctor` asks: the agent tries its work, and puts the results into its report.
-    Examined,
+    /// `consul doctor` asks: the agent tries its work, and puts the results into its report. The value is that of its DNS.
+    Examined(crate::rpc::Staleness),
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.

@@ -17,6 +17,7 @@ use crate::dns;
 use crate::doctor::Trial;
 use crate::entry::Change;
 use crate::http::TokenKind;
+use crate::mutant::Mutant;
 use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse, Staleness};
 
 /// No examination takes longer.
@@ -26,15 +27,13 @@ const HOLD_MAX: u64 = 2 * SECOND;
 const REPEAT_INTERVAL: u64 = SECOND / 2;
 
 /// The query for the servers of a datacenter; empty for the agent's own.
-fn question(datacenter: &str, agent: &str) -> RpcRequest {
+fn question(datacenter: &str, agent: &str, staleness: Staleness) -> RpcRequest {
     let mut message = Message::new(0, MessageType::Query, OpCode::Query);
     let name = Name::from_ascii("consul.service.consul.").expect("a valid name");
     message.add_query(Query::query(name, RecordType::A));
     let settings = dns::Settings { domain: "consul".to_owned(), ..dns::Settings::default() };
     let bytes = message.to_vec().expect("one short question fits into a message");
     let question = DnsQuestion::new(bytes.into(), settings, agent);
-    // The own datacenter's leader has its own trial. That of another one must answer, as it must for most requests.
-    let staleness = if datacenter.is_empty() { Staleness::Any } else { Staleness::Leader };
     RpcRequest::Dns(DnsQuestion { datacenter: datacenter.to_owned(), staleness, ..question })
 }
 
@@ -43,7 +42,8 @@ pub(in crate::agent) struct Trier<'a>(pub(in crate::agent) Requests<'a>);
 
 impl Trier<'_> {
     /// Begins the trials for an examination.
-    pub(in crate::agent) fn begin(&mut self) {
+    pub(in crate::agent) fn begin(&mut self, staleness: Staleness) {
+        self.0.shared.trials.staleness = staleness;
         self.0.shared.trials.wanted_until = self.0.now.plus_nanos(EXAMINATION_TIME);
         for trial in self.possible_trials() {
             self.0.shared.trials.demand(trial, self.0.now);
@@ -76,7 +76,8 @@ impl Trier<'_> {
         // A datacenter that has left, or that runs Consul, has no links.
         let others = shared.wan.by_distance().into_iter();
         let mut trials = Vec::from_iter(others.map(|it| Trial::Ask(it.into())));
-        trials.extend(shared.is_leader().then_some(Trial::Commit));
+        let commits = shared.is_leader() && !shared.settings.mutant.is(Mutant::DoctorSkipsCommit);
+        trials.extend(commits.then_some(Trial::Commit));
         if !shared.consul.are_used {
             trials.push(Trial::Lookup);
             let differs =
@@ -93,9 +94,16 @@ impl Trier<'_> {
             Trial::Commit => {
                 (RpcRequest::Apply(Change::Coordinates(Vec::new())), shared.own_credential())
             }
-            Trial::Lookup => (question("", node), shared.credential(TokenKind::Default)),
-            Trial::LookupAsDns => (question("", node), shared.credential(TokenKind::Dns)),
-            Trial::Ask(datacenter) => (question(datacenter, node), shared.own_credential()),
+            Trial::Lookup => {
+                (question("", node, shared.trials.staleness), shared.credential(TokenKind::Default))
+            }
+            Trial::LookupAsDns => {
+                (question("", node, shared.trials.staleness), shared.credential(TokenKind::Dns))
+            }
+            // Most requests to another datacenter need its leader.
+            Trial::Ask(datacenter) => {
+                (question(datacenter, node, Staleness::Leader), shared.own_credential())
+            }
         };
         let mut task = self.0.new_task(Origin::Own(Purpose::Trial(trial)), Arc::new(request));
         task.hold = task.hold.min(HOLD_MAX);

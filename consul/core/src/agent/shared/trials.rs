@@ -6,6 +6,8 @@ use uwasa_core::time::{Instant, SECOND};
 
 use super::Shared;
 use crate::doctor::{Failure, Trial};
+use crate::mutant::Mutant;
+use crate::rpc::Staleness;
 
 /// A leader that has committed nothing for this long has stalled. That raises alerts at once, so a slow fsync must take less.
 const STALL_TIME: u64 = 5 * SECOND;
@@ -39,6 +41,8 @@ pub(in crate::agent) struct Trials {
     succeeded_at: BTreeMap<Trial, Instant>,
     /// Failed trials are repeated until this time, at which the last examination is over.
     pub(in crate::agent) wanted_until: Instant,
+    /// Whose catalog may answer this agent's DNS.
+    pub(in crate::agent) staleness: Staleness,
     /// On the leader: since when entries have been waiting without any being applied.
     waiting_since: Option<Instant>,
     is_stall_logged: bool,
@@ -85,6 +89,12 @@ impl Shared {
         let (trials, raft, leads) = (&mut self.trials, &self.view.raft, self.view.status.leads);
         if leads && has_applied {
             trials.note_success(Trial::Commit, self.now);
+        }
+        if leads
+            && trials.has_stalled(self.now)
+            && self.settings.mutant.is(Mutant::DoctorKeepsStall)
+        {
+            return;
         }
         let since = trials.waiting_since.filter(|_| !has_applied).unwrap_or(self.now);
         trials.waiting_since = (leads && raft.last_log.index > raft.applied_index).then_some(since);

@@ -6,19 +6,25 @@
 //!
 //! - An agent that is served answers within 10 s.
 //! - Under any faults, an answer is OK only if a leader has applied an entry during the examination or in the 5 s before it.
+//! - Under any faults, an answer is not OK if the DNS queries at an examined agent keep failing from 5 s before it until after it.
 //! - If a majority of the voters is stopped and all other hosts are healthy, the answer has `no_leader` or `not_joined`. With long
 //!   election timeouts, the voters must have been down for 10 s + 2 R.
 //! - In a settled cluster, `member_failed` names each stopped voter that has failed in the gossip of the asked agent.
 //! - In a settled cluster, every well host has sent its report, and each finding has a cause: see [`Checker::has_cause`].
 //!
+//! A copy of the only server cannot be told from that server after a move. It leads and serves, so an answer that names it as the
+//! leader is not judged, although the checkers take its host for powered off.
+//!
 //! Being served says nothing about the link between two clients, so reports and gossip paths are judged only if a server is asked.
 //! `sim audit doctor` scores the findings during other troubles.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod evidence;
+
+use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::Finding;
-use uwasa_sim_engine::fact::guard::{DoctorFact, StateFact};
+use uwasa_sim_engine::fact::guard::{DoctorAnswer, DoctorFact, StateFact};
 use uwasa_sim_engine::fact::{HostState, Moment, ServerFact};
 use uwasa_sim_scenario::{ActionKind, Edit, Nanos, NodeIndex};
 
@@ -27,8 +33,6 @@ use crate::check::server::{ClusterChecker, Truth};
 const ANSWER_TIME: Nanos = 10 * SECOND;
 /// A trouble appears, and a cured one disappears, within this time.
 const DELAY: Nanos = 30 * SECOND;
-/// Examinations share a commit for 3 s by the leader's clock, which may be slow.
-const SHARING_TIME: Nanos = 5 * SECOND;
 const FULL_SYNC: Nanos = 60 * SECOND;
 
 type Findings = [(&'static str, Vec<NodeIndex>)];
@@ -40,9 +44,7 @@ pub(super) struct Checker {
     /// Since when each host has had no agent; `None` while it has one. A host that has never had one is missing.
     stopped_since: BTreeMap<NodeIndex, Option<Nanos>>,
     has_diverged: bool,
-    /// The servers that believe that they lead, and when one of them last applied an entry.
-    leaders: BTreeSet<NodeIndex>,
-    committed_at: Option<Nanos>,
+    evidence: evidence::Evidence,
 }
 
 impl Checker {
@@ -50,6 +52,15 @@ impl Checker {
         self.stopped_since
             .get(&host)
             .is_none_or(|since| since.is_some_and(|it| it + DELAY <= began))
+    }
+
+    /// Whether the leader of an answer is a stray copy of the only server.
+    fn is_led_by_copy(&self, answer: &DoctorAnswer, began: Nanos, truth: &Truth) -> bool {
+        let is_stray =
+            |it| answer.examined.contains(&it) && self.stopped_since.get(&it) != Some(&None);
+        truth.membership.history().next().is_some_and(|voters| voters.len() == 1)
+            && answer.leader.is_some_and(is_stray)
+            && truth.plan.actions.iter().any(|it| it.kind.target().is_some() && it.at <= began)
     }
 
     /// Whether a finding can be true in a settled cluster.
@@ -148,33 +159,28 @@ impl Checker {
 impl ClusterChecker for Checker {
     fn observe(&mut self, moment: Moment, fact: &ServerFact, truth: &Truth, finding: &mut Finding) {
         let Moment { at, node } = moment;
+        if let Some(asked) = self.evidence.observe(moment, fact) {
+            let (asked, host) = (truth.name(asked), truth.name(node));
+            finding.violate(at, || {
+                format!("doctor on {asked} was OK, although DNS kept failing on {host}")
+            });
+        }
         match fact {
             ServerFact::Host(HostState::Off | HostState::Down) => {
                 self.stopped_since.entry(node).or_default().get_or_insert(at);
                 self.began.remove(&node);
-                self.leaders.remove(&node);
             }
             ServerFact::Host(_) => _ = self.stopped_since.insert(node, None),
             ServerFact::State(StateFact::HasStrayKey(true)) => self.has_diverged = true,
-            // A server leads once it has applied the first entry of its term.
-            ServerFact::Leads { .. } => {
-                self.leaders.insert(node);
-                self.committed_at = Some(at);
-            }
-            ServerFact::Follows | ServerFact::Ended => _ = self.leaders.remove(&node),
-            ServerFact::Reached { .. } if self.leaders.contains(&node) => {
-                self.committed_at = Some(at)
-            }
             ServerFact::Doctor(DoctorFact::Begins) => _ = self.began.insert(node, at),
-            ServerFact::Doctor(DoctorFact::Answers { findings, silent, has_foreign_server }) => {
+            ServerFact::Doctor(DoctorFact::Answers(answer)) => {
                 let Some(began) = self.began.remove(&node) else { return };
+                if self.is_led_by_copy(answer, began, truth) {
+                    return;
+                }
                 finding.exercise();
-                let has_committed = self.committed_at.is_some_and(|it| it + SHARING_TIME >= began);
-                let is_unfounded = findings.is_empty() && !has_committed && !has_foreign_server;
-                let flaw = self.flaw((node, began), findings, silent, truth).or_else(|| {
-                    is_unfounded.then(|| "is OK, although no leader has committed anything".into())
-                });
-                if let Some(flaw) = flaw {
+                let flaw = self.flaw((node, began), &answer.findings, &answer.silent, truth);
+                if let Some(flaw) = flaw.or_else(|| self.evidence.judge(moment, began, answer)) {
                     finding.violate(at, || format!("doctor on {} {flaw}", truth.name(node)));
                 }
             }
@@ -195,6 +201,9 @@ impl ClusterChecker for Checker {
 
 #[cfg(test)]
 mod tests {
+    use uwasa_sim_engine::fact::{CallResult, Lookup};
+    use uwasa_sim_scenario::LookupKind;
+
     use super::*;
     use crate::check::server::testing::Stand;
 
@@ -218,7 +227,9 @@ mod tests {
         silent: &[NodeIndex],
     ) -> String {
         let (findings, silent) = (findings.to_vec(), silent.to_vec());
-        let answer = DoctorFact::Answers { findings, silent, has_foreign_server: false };
+        let answer =
+            DoctorAnswer { findings, silent, examined: vec![0, 4], ..DoctorAnswer::default() };
+        let answer = DoctorFact::Answers(Box::new(answer));
         stand.observe(at, 0, &ServerFact::Doctor(DoctorFact::Begins));
         stand.observe(at + 1, 0, &ServerFact::Doctor(answer)).first()
     }
@@ -240,6 +251,26 @@ mod tests {
     fn ok_needs_a_recent_commit() {
         let flaw = answer_without_commit(cluster().serve(1), 31, &[], &[]);
         assert!(flaw.ends_with("is OK, although no leader has committed anything"), "{flaw}");
+    }
+
+    #[test]
+    fn ok_is_wrong_only_if_dns_fails_before_and_after_it_without_a_gap() {
+        let after = |times: &[u64], result: CallResult| {
+            let lookup = |at: u64, result| {
+                let began = at * SECOND;
+                ServerFact::Lookup(Lookup::new(0, 0, LookupKind::Dns, began, result, vec![], false))
+            };
+            let mut stand = cluster();
+            for &at in times {
+                stand.observe(at, 4, &lookup(at, CallResult::Error("SERVFAIL".into())));
+            }
+            ask(&mut stand, 20, &[], &[]);
+            stand.observe(22, 4, &lookup(22, result)).first()
+        };
+        let wrong = after(&[14, 16, 18, 20], CallResult::Timeout);
+        assert_eq!(wrong, "doctor on host1 was OK, although DNS kept failing on host5");
+        assert_eq!(after(&[14, 16, 18, 20], CallResult::Ok), "");
+        assert_eq!(after(&[10, 20], CallResult::Timeout), "");
     }
 
     #[test]

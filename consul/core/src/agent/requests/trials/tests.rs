@@ -4,9 +4,10 @@ use crate::agent::Input;
 use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT, SECONDARY};
 use crate::doctor::{Failure, HostFacts, Report, Trial};
 use crate::http::TokenKind;
+use crate::rpc::Staleness;
 
 fn begin(net: &mut Net, agent: u8) {
-    net.input(agent, Input::Examined);
+    net.input(agent, Input::Examined(Staleness::Any));
 }
 
 fn report_after(net: &mut Net, agent: u8, seconds: u64) -> Report {
