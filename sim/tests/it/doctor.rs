@@ -82,7 +82,7 @@ fn a_service_that_the_catalog_has_lost_returns_with_its_check_and_leaves_no_find
 
 #[test]
 fn a_copy_of_the_only_server_that_serves_is_a_leader_like_a_moved_one() {
-    let keys = "servers = { count = 1, spare = 1 }\nduration = '40s'
+    let keys = "servers = { count = 1, spare = 1 }\nduration = '46s'
         work = [{ at = '37s', doctor = 'host5' }]
         fault = [
           { at = '500ms', for = '1s', partition = 'host1' },
@@ -115,4 +115,11 @@ fn the_checker_finds_an_unfounded_ok_and_a_finding_that_outlasts_its_cause() {
         assert!(format!("{:?}", planted.failure("diagnosis")).contains(flaw), "{mutant}");
         assert_eq!(trial(&Spec::of(&text("3")), 1).failures, [], "{mutant}");
     }
+}
+
+#[test]
+fn a_spent_rate_limit_does_not_fail_the_trials() {
+    let keys = "servers = 1\nduration = '45s'\nagent = { limits = { read_rate = 1 } }
+        work = [{ at = '0s', read = 'k', rate = 20 }, { at = '35s', doctor = 'host5' }]";
+    assert_eq!(answers(keys), ["at 35s, found nothing wrong."]);
 }

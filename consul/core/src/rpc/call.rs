@@ -162,7 +162,21 @@ pub struct DnsQuestion {
     pub(crate) failover: Option<Box<Failover>>,
 }
 
+/// The DNS message of `consul doctor`'s trials: the id 0, no flag, and a question for the A records of `consul.service.consul`.
+const TRIAL: &[u8] = b"\0\0\0\0\0\x01\0\0\0\0\0\0\x06consul\x07service\x06consul\0\0\x01\0\x01";
+
 impl DnsQuestion {
+    /// The query with which `consul doctor` tries a datacenter; an empty name stands for that of the agent.
+    pub(crate) fn trial(datacenter: &str, agent: &str, staleness: Staleness) -> Self {
+        let settings = dns::Settings { domain: "consul".to_owned(), ..dns::Settings::default() };
+        let question = Self::new(Bytes::from_static(TRIAL), settings, agent);
+        Self { datacenter: datacenter.to_owned(), staleness, ..question }
+    }
+
+    pub(crate) fn is_trial(&self) -> bool {
+        self.question == TRIAL
+    }
+
     /// A query over UDP to the agent of this name, which any server may answer.
     #[must_use]
     pub fn new(question: Bytes, settings: dns::Settings, agent: &str) -> Self {

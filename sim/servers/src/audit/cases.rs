@@ -139,6 +139,7 @@ pub(super) const TROUBLES: &[Kind] = &[
     }),
     ("most clients crash", |case| {
         case.block("fault", 0, &format!("crash = 'host{}..host{}'", case.spare() + 1, case.nodes));
+        case.asked = Some(case.server());
         case.expect(ClientsLost, &[]);
     }),
     ("most disks hang", |case| {

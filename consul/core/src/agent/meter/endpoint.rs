@@ -70,6 +70,8 @@ impl Endpoint {
             },
             RpcRequest::Nodes(nodes) if nodes.is_empty() => Self::Status,
             RpcRequest::Apply(_) | RpcRequest::Sync(..) | RpcRequest::Nodes(_) => Self::AntiEntropy,
+            // An examination makes every client ask at once, which must not use up the limit of the applications.
+            RpcRequest::Dns(question) if question.is_trial() => Self::Status,
             RpcRequest::Dns(_) => Self::Dns,
             RpcRequest::Backup(_) | RpcRequest::RemoteBackup(..) => Self::Snapshot,
             RpcRequest::Datacenters => Self::Status,

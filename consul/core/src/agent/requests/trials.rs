@@ -5,15 +5,12 @@ mod tests;
 
 use std::sync::Arc;
 
-use hickory_proto::op::{Message, MessageType, OpCode, Query};
-use hickory_proto::rr::{Name, RecordType};
 use uwasa_core::time::SECOND;
 
 use super::Requests;
 use super::task::{Origin, Purpose};
 use crate::agent::io::{ClusterError, Response};
 use crate::agent::shared::Timer;
-use crate::dns;
 use crate::doctor::Trial;
 use crate::entry::Change;
 use crate::http::TokenKind;
@@ -25,17 +22,6 @@ const EXAMINATION_TIME: u64 = 10 * SECOND;
 /// How long a trial looks for a server. With all of `rpc_hold_timeout`, its error would come after the examination.
 const HOLD_MAX: u64 = 2 * SECOND;
 const REPEAT_INTERVAL: u64 = SECOND / 2;
-
-/// The query for the servers of a datacenter; empty for the agent's own.
-fn question(datacenter: &str, agent: &str, staleness: Staleness) -> RpcRequest {
-    let mut message = Message::new(0, MessageType::Query, OpCode::Query);
-    let name = Name::from_ascii("consul.service.consul.").expect("a valid name");
-    message.add_query(Query::query(name, RecordType::A));
-    let settings = dns::Settings { domain: "consul".to_owned(), ..dns::Settings::default() };
-    let bytes = message.to_vec().expect("one short question fits into a message");
-    let question = DnsQuestion::new(bytes.into(), settings, agent);
-    RpcRequest::Dns(DnsQuestion { datacenter: datacenter.to_owned(), staleness, ..question })
-}
 
 /// The requests of an agent, as `consul doctor` uses them.
 pub(in crate::agent) struct Trier<'a>(pub(in crate::agent) Requests<'a>);
@@ -90,19 +76,22 @@ impl Trier<'_> {
     fn submit(&mut self, trial: Trial) {
         let shared = &*self.0.shared;
         let node = &shared.settings.context.node;
+        let question = |datacenter, staleness| {
+            RpcRequest::Dns(DnsQuestion::trial(datacenter, node, staleness))
+        };
         let (request, credential) = match &trial {
             Trial::Commit => {
                 (RpcRequest::Apply(Change::Coordinates(Vec::new())), shared.own_credential())
             }
             Trial::Lookup => {
-                (question("", node, shared.trials.staleness), shared.credential(TokenKind::Default))
+                (question("", shared.trials.staleness), shared.credential(TokenKind::Default))
             }
             Trial::LookupAsDns => {
-                (question("", node, shared.trials.staleness), shared.credential(TokenKind::Dns))
+                (question("", shared.trials.staleness), shared.credential(TokenKind::Dns))
             }
             // Most requests to another datacenter need its leader.
             Trial::Ask(datacenter) => {
-                (question(datacenter, node, Staleness::Leader), shared.own_credential())
+                (question(datacenter, Staleness::Leader), shared.own_credential())
             }
         };
         let mut task = self.0.new_task(Origin::Own(Purpose::Trial(trial)), Arc::new(request));

@@ -160,8 +160,17 @@ pub(super) fn missing_voters(survey: &Survey) -> Vec<Finding> {
 
 /// Only the leader's count is used, because a server that is cut off has seen all clients fail.
 pub(super) fn lost_clients(survey: &Survey) -> Vec<Finding> {
-    let lost = leading(survey).map_or(0, |it| it.lost_clients);
-    let live = survey.members.values().filter(|it| !it.is_server && it.is_alive()).count();
+    let Some(leader) = leading(survey) else { return Vec::new() };
+    let clients = || survey.members.iter().filter(|(_, it)| !it.is_server);
+    // Gossip needs a minute to declare most of its members failed. A server can tell sooner, because it must reach every client.
+    let is_server = survey.members.get(&survey.asked).is_some_and(|it| it.is_server);
+    let is_mute =
+        |name: &String| is_server && !survey.is_running(name) && !survey.reports.contains_key(name);
+    let listed = || clients().filter(|(_, it)| it.is_alive());
+    let mute = listed().filter(|(name, _)| is_mute(name)).count();
+    let failed = clients().filter(|(_, it)| it.status == MemberStatus::Failed).count();
+    let lost = leader.lost_clients.max(mute + leader.lost_clients.min(failed));
+    let live = listed().count() - mute;
     if lost < LOST_CLIENTS_MIN || lost <= live {
         return Vec::new();
     }

@@ -249,6 +249,15 @@ const TROUBLES: &[Case] = &[
         "2 of the 3 voters",
     ),
     (|it| it.lose_clients(3), "clients_lost ", "3 of 4 clients"),
+    (
+        |it| {
+            it.asked = "s1".to_owned();
+            it.lose_clients(2);
+            it.kill("c1");
+        },
+        "clients_lost ",
+        "3 of 3 clients",
+    ),
     (|it| it.certify_for_days(3, 1), "certificate_expires s2", "expires on"),
     (|it| it.certify_for_days(40, 10), "certificate_expires s2", "expires on"),
     (|it| it.cut(&["s1", "s2", "c3"], "s3", false), "server_port_blocked s3", "8300 fail: timeout"),
