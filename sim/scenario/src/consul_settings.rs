@@ -48,6 +48,12 @@ pub(super) fn refusal(key: &str) -> String {
 mod tests {
     use crate::{Source, Spec};
 
+    #[test]
+    fn a_scenario_that_was_copied_from_a_capsule_keeps_its_settings() {
+        let text = "title = 'Swarm with servers, seed 7'\nnodes = 3\nservers = 3\nduration = '9s'\nconfig.indirect_checks = 1";
+        assert!(Spec::read(Source { text, file: "t.toml".as_ref(), sets: &[] }).is_ok());
+    }
+
     fn refusal(rest: &str) -> Option<String> {
         let text = format!("title = 't'\nnodes = 5\nduration = '9s'\n{rest}");
         // Capsules and the swarm keep every setting.

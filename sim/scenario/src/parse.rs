@@ -51,7 +51,13 @@ impl Spec {
     /// Parses a user's scenario, for a caller that words the problems itself. It also refuses what can be simulated, but would
     /// mislead: gossip settings that `consul` does not have, and changes that add hosts to no side of a partition.
     pub fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
-        let spec = Self::read_drawn(source, None, true)?;
+        // The scenario of a capsule is copied to a file to try it with other seeds, and the swarm draws every setting.
+        let of_swarm = |it: &Self| {
+            it.root().title.starts_with("Swarm with ") && it.root().title.contains(", seed ")
+        };
+        let spec = Self::read_drawn(source, None, true).or_else(|problems| {
+            Self::read_drawn(source, None, false).ok().filter(of_swarm).ok_or(problems)
+        })?;
         let mut problems = Problems::new(source.file, source.sets);
         sides::refuse_added_hosts(&spec, source, &mut problems);
         if problems.is_empty() { Ok(spec) } else { Err(problems) }
