@@ -2,6 +2,7 @@
 //!
 //! HashiCorp's agents count the reconnect interval from their start, and make no push/pull in their first period. If they all started
 //! just before a partition, they would all reconnect at the same moment, and until then nothing would repair what gossip has missed.
+//! Uwasa's agents skip their first period too, which leaves a sixth of the traffic out of an idle minute.
 
 use uwasa_core::config::TimerPhase;
 use uwasa_core::math::push_pull_interval;
@@ -13,6 +14,8 @@ use crate::program::Program;
 
 /// Longer intervals are cut to this, so that a run does not wait for hours.
 const WAIT_MAX: Nanos = 120 * SECOND;
+/// A shorter run is too short to measure periodic traffic, so it does not wait for that.
+const IDLE_MIN: Nanos = 60 * SECOND;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub(crate) struct WarmUp {
@@ -23,21 +26,22 @@ pub(crate) struct WarmUp {
 }
 
 impl WarmUp {
-    /// Only the recovery from a fault of the network depends on those timers, so other runs begin at once.
+    /// Only the recovery from a fault of the network and the traffic of an idle cluster depend on those timers, so other runs begin at once.
     pub(crate) fn of(scenario: &Scenario, programs: &[Program]) -> Self {
         let config = &scenario.config;
-        if programs.iter().all(|it| it.is_uwasa)
-            || scenario.fault_kinds().all(|it| it.nature().nodes.is_some())
-            || config.timer_phase == TimerPhase::Aligned
-        {
+        let recovers = programs.iter().any(|it| !it.is_uwasa)
+            && scenario.fault_kinds().any(|it| it.nature().nodes.is_none());
+        let is_idle = scenario.fault_kinds().next().is_none()
+            && scenario.workload.is_empty()
+            && scenario.servers().is_none_or(|it| it.clients.is_empty())
+            && scenario.duration >= IDLE_MIN;
+        if !(recovers || is_idle) || config.timer_phase == TimerPhase::Aligned {
             return Self::default();
         }
         let period =
             push_pull_interval(duration_nanos(config.push_pull_interval), scenario.members().len());
-        Self {
-            spread: duration_nanos(config.reconnect_interval).min(WAIT_MAX),
-            wait: period.min(WAIT_MAX),
-        }
+        let spread = if recovers { duration_nanos(config.reconnect_interval) } else { 0 };
+        Self { spread: spread.min(WAIT_MAX), wait: period.min(WAIT_MAX) }
     }
 
     /// When each host starts, in order of time. The first host stays the first, because the others join it.
@@ -75,6 +79,12 @@ mod tests {
         assert_eq!((starts[0], starts.len()), ((0, 0), 20));
         assert!(starts.is_sorted() && !starts.is_sorted_by_key(|it| it.1), "{starts:?}");
         assert!((20 * SECOND..=30 * SECOND).contains(&starts[19].0), "{starts:?}");
+    }
+
+    #[test]
+    fn an_idle_minute_has_its_push_pulls() {
+        let it = warm_up("", "Serf v0.10.2\nUwasa v0.1.6\n");
+        assert_eq!(it, WarmUp { spread: 0, wait: 30 * SECOND });
     }
 
     #[test]
