@@ -173,7 +173,9 @@ impl DnsQuestion {
         Self { datacenter: datacenter.to_owned(), staleness, ..question }
     }
 
-    pub(crate) fn is_trial(&self) -> bool {
+    /// Whether it is that query. No rate limit applies to it.
+    #[must_use]
+    pub fn is_trial(&self) -> bool {
         self.question == TRIAL
     }
 

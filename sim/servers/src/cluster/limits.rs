@@ -44,6 +44,7 @@ fn classify(request: &RpcRequest, plan: &Servers, clock: u64) -> Charge {
             Operation::Changes => (Read, false),
             _ => (Exempt, true),
         },
+        RpcRequest::Dns(question) if question.is_trial() => (Exempt, true),
         RpcRequest::Dns(_) => (Read, !plan.views.caches_dns),
         _ => (Exempt, true),
     };
