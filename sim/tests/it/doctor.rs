@@ -123,3 +123,11 @@ fn a_spent_rate_limit_does_not_fail_the_trials() {
         work = [{ at = '0s', read = 'k', rate = 20 }, { at = '35s', doctor = 'host5' }]";
     assert_eq!(answers(keys), ["at 35s, found nothing wrong."]);
 }
+
+#[test]
+fn a_server_that_is_elected_and_has_committed_nothing_is_no_evidence() {
+    let keys = "servers = 3\nduration = '32s'\nwork = [{ at = '18s', doctor = 'host5' }]
+        fault = [{ at = '5s', slow_disk = 'host1..host3', sync = '4s' }, { at = '6s', for = '1s', crash = 'leader' }]";
+    // The checker objects to an OK before the first commit of the new term.
+    assert_eq!(answers(keys).len(), 1);
+}

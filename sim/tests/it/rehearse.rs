@@ -198,10 +198,7 @@ fn the_file_of_an_incident_gives_its_cell_and_equal_zones_are_played_once() {
         assert_eq!(head.zip(values).find(|it| it.0.starts_with(figure)).unwrap().1, cell);
         assert!(cell.parse::<f64>().unwrap() > 0.0);
     }
-    assert!(
-        table.contains(",HashiCorp,1,,,left out: real agents contradict it,incidents/join-"),
-        "{table}"
-    );
+    assert!(!table.contains("left out"), "{table}");
     // The incidents of zones that are gone must not stay behind, but the user's files do.
     fs::write(dir.join("out/incidents/mine.toml"), "").unwrap();
     output(&dir, &[&REHEARSE[..], &["--set", "regions=['a']", "--set", "fault=[]"]].concat());
@@ -225,6 +222,11 @@ fn the_zone_with_the_quorum_comes_first_and_no_secret_is_written() {
         "{screen}"
     );
     assert_eq!(screen.matches("no leader").count(), 1, "{screen}");
+    let table = read(dir.join("out/table.csv"));
+    assert!(
+        table.contains(",HashiCorp,1,,,left out: real agents contradict it,incidents/join-"),
+        "{table}"
+    );
     assert!(lines.len() < 24 && lines.iter().all(|it| it.chars().count() <= 100), "{screen}");
     for name in
         incidents(&dir).iter().map(|it| format!("incidents/{it}")).chain(["report.html".into()])

@@ -29,6 +29,7 @@ impl Shared {
         if self.is_server() {
             host.note_usage(Resource::State, self.view.store.bytes(), self.view.state_limit);
         }
+        let status = &self.view.status;
         Report {
             time: u64::try_from(self.wall(now).as_millis()).unwrap_or(u64::MAX),
             is_starting: now.nanos_since(self.started) < START_TIME,
@@ -42,7 +43,9 @@ impl Shared {
             dials: self.failed_dials(now),
             refused: self.troubles.refused(now),
             failures: self.failures(now),
-            is_trying: self.trials.is_undecided(now),
+            // An elected server names itself as the leader before it has committed anything.
+            is_trying: self.trials.is_undecided(now)
+                || status.leader == Some(status.id) && !status.leads,
             refuses_cluster: self.discovery.chooser.is_waiting(),
             host,
         }

@@ -43,7 +43,7 @@ pub(super) const EVENT: Question = ask("all hosts have it after", "event.deploy.
 pub(super) const CRASH: Question = ask("all hosts know after", "crash.t100");
 pub(super) const ACCUSED: Question = ask("hosts calling it failed", "wrong_verdicts");
 pub(super) const JOINED: Question =
-    ask("all lists agree after", "arrivals_listed").contradicted(&[Agent::Serf, Agent::Consul]);
+    ask("all lists agree after", "arrivals_listed").contradicted(&[Agent::Consul]);
 pub(super) const FLAPS: Question = ask("hosts reported as failed", "flaps");
 pub(super) const MERGED: Question = ask("then the sides merge in", "split_merged");
 pub(super) const OWN_SIDE: Question = ask("false alarms in a side", "own_side_verdicts");
