@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn a_scenario_that_was_copied_from_a_capsule_keeps_its_settings() {
-        let text = "title = 'Swarm with servers, seed 7'\nnodes = 3\nservers = 3\nduration = '9s'\nconfig.indirect_checks = 1";
+        let text = "title = 'Swarm, seed 7'\nnodes = 3\nservers = 3\nduration = '9s'\nconfig.indirect_checks = 1";
         assert!(Spec::read(Source { text, file: "t.toml".as_ref(), sets: &[] }).is_ok());
     }
 

@@ -52,9 +52,8 @@ impl Spec {
     /// mislead: gossip settings that `consul` does not have, and changes that add hosts to no side of a partition.
     pub fn read(source: Source<'_>) -> Result<Self, Problems<'_>> {
         // The scenario of a capsule is copied to a file to try it with other seeds, and the swarm draws every setting.
-        let of_swarm = |it: &Self| {
-            it.root().title.starts_with("Swarm with ") && it.root().title.contains(", seed ")
-        };
+        let of_swarm =
+            |it: &Self| it.root().title.starts_with("Swarm") && it.root().title.contains(", seed ");
         let spec = Self::read_drawn(source, None, true).or_else(|problems| {
             Self::read_drawn(source, None, false).ok().filter(of_swarm).ok_or(problems)
         })?;

@@ -131,3 +131,29 @@ fn a_server_that_is_elected_and_has_committed_nothing_is_no_evidence() {
     // The checker objects to an OK before the first commit of the new term.
     assert_eq!(answers(keys).len(), 1);
 }
+
+#[test]
+fn dns_that_a_rate_limit_refuses_is_no_evidence_against_ok() {
+    let keys = "servers = 1\nduration = '45s'\nagent = { limits = { read_rate = 1 } }\nservice = [{ name = 'api' }]
+        work = [
+          { at = '0s', read = 'k', rate = 50 },
+          { at = '2s', dns = 'api', from = 'host2', every = '500ms' },
+          { at = '35s', doctor = 'host5' },
+        ]";
+    assert_eq!(answers(keys), ["at 35s, found nothing wrong."]);
+}
+
+#[test]
+fn the_catalog_may_refuse_the_stray_original_of_a_moved_server() {
+    let text = "title = 't'\nduration = '48s'\nnodes = 6\nservers = { count = 3, spare = 3 }\nservice = [{ name = 'web' }]
+        work = [{ at = '39.44s', doctor = 'host6' }]
+        fault = [
+          { at = '590ms', crash = 'host1..host3' },
+          { at = '1.33s', move_disk = 'host1', to = 'host4', stray = true },
+          { at = '1.85s', restart = 'host1' },
+          { at = '2.44s', restart = 'host2' },
+          { at = '3.02s', restart = 'host3' },
+        ]";
+    // The stray wins its place back, which the checkers of Raft cannot follow, because they take its host for powered off.
+    assert_eq!(trial(&Spec::of(text), 30_022_684).failure("diagnosis"), None);
+}

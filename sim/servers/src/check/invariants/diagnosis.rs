@@ -7,6 +7,7 @@
 //! - An agent that is served answers within 10 s.
 //! - Under any faults, an answer is OK only if a leader has applied an entry during the examination or in the 5 s before it.
 //! - Under any faults, an answer is not OK if the DNS queries at an examined agent keep failing from 5 s before it until after it.
+//!   Queries that a rate limit may have refused do not count.
 //! - If a majority of the voters is stopped and all other hosts are healthy, the answer has `no_leader` or `not_joined`. With long
 //!   election timeouts, the voters must have been down for 10 s + 2 R.
 //! - In a settled cluster, `member_failed` names each stopped voter that has failed in the gossip of the asked agent.
@@ -89,6 +90,10 @@ impl Checker {
             "gossip_blocked" => !truth.host(asked).is_server,
             "two_clusters" | "duplicate_node_id" => has_copies,
             "server_diverged" => self.has_diverged,
+            // A stray runs with the node id of another server, and the checkers take its host for powered off.
+            "sync_refused" if has_copies && blamed.iter().all(|it| self.is_stopped(*it, began)) => {
+                true
+            }
             "sync_refused" => truth.plan.actions.iter().any(|it| match it.kind {
                 ActionKind::RevokeToken(_) => true,
                 // The catalog refuses the checks of a service that it has lost, until a full sync brings that back.

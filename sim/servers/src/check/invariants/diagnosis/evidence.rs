@@ -28,6 +28,8 @@ pub(super) struct Evidence {
     leaders: BTreeSet<NodeIndex>,
     committed_at: Option<Nanos>,
     streaks: BTreeMap<NodeIndex, Streak>,
+    /// When a rate limit last refused a request. Such a refusal is what the operator has configured, and no trouble.
+    limited_at: Option<Nanos>,
 }
 
 impl Evidence {
@@ -51,6 +53,7 @@ impl Evidence {
                 self.leaders.remove(&node);
                 self.streaks.remove(&node);
             }
+            ServerFact::Charged(charge) if charge.is_refused => self.limited_at = Some(at),
             ServerFact::Lookup(it) if it.kind == LookupKind::Dns && !it.cached => {
                 return self.note_lookup(Moment { at, node }, it);
             }
@@ -62,6 +65,7 @@ impl Evidence {
     fn note_lookup(&mut self, Moment { at, node }: Moment, lookup: &Lookup) -> Option<NodeIndex> {
         let known = self.streaks.remove(&node).filter(|it| lookup.began <= it.last + GAP_MAX);
         matches!(lookup.result, CallResult::Error(_) | CallResult::Timeout).then_some(())?;
+        (self.limited_at < Some(lookup.began)).then_some(())?;
         let mut streak =
             known.unwrap_or(Streak { first: lookup.began, last: at, overlooked: None });
         streak.last = at;
