@@ -183,7 +183,7 @@ pub enum Input {
     Claim(Vec<u8>),
     /// On a server, every few seconds: what the driver has read of the host, for the report that the other servers get.
     HostFacts(Box<HostFacts>),
-    /// `consul doctor` asks: the agent tries its work, and puts the results into its report. The value is that of its DNS.
+    /// `consul doctor` asks: the agent tries its work, and puts the results into its report. The value says how stale its DNS answers may be.
     Examined(crate::rpc::Staleness),
 }
 

@@ -158,7 +158,7 @@ pub(super) fn missing_voters(survey: &Survey) -> Vec<Finding> {
     vec![Finding::new(Code::TooFewVoters, [], message, &remedy)]
 }
 
-/// Only the leader's count is used, because a server that is cut off has seen all clients fail.
+/// Of the servers' counts only the leader's is used, because a server that is cut off has seen all clients fail.
 pub(super) fn lost_clients(survey: &Survey) -> Vec<Finding> {
     let Some(leader) = leading(survey) else { return Vec::new() };
     let clients = || survey.members.iter().filter(|(_, it)| !it.is_server);
