@@ -7,7 +7,7 @@ use uwasa_core::why::Explanation;
 
 use super::{AgentError, AgentHandle};
 use crate::driver::{FlightError, FlightSettings, Question};
-use crate::log::clock::Wall;
+use crate::log::clock::{Wall, utc_offset_at};
 
 impl AgentHandle {
     /// This agent's view of a member, the member's incidents, and the evidence for the one that is nearest to the time `at`. If
@@ -16,8 +16,7 @@ impl AgentHandle {
     /// # Errors
     /// `at` is no time.
     pub async fn why(&self, name: &str, at: &str) -> Result<Option<Explanation>, AgentError> {
-        let offset = |seconds| Wall { seconds, nanos: 0 }.local().offset_seconds();
-        let time = unix_time(at.trim(), Wall::now().seconds, &offset);
+        let time = unix_time(at.trim(), Wall::now().seconds, &utc_offset_at);
         if time.is_none() && !at.is_empty() {
             return Err(AgentError(format!(
                 "{at:?} is not a time: give one like 03:15, \"2027-01-09 03:15:20\" or 2027-01-09T03:15:20+01:00"

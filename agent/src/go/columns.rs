@@ -9,10 +9,15 @@ use uwasa_core::text::shown;
 /// a cell cannot begin a line of its own.
 #[must_use]
 pub fn format<S: AsRef<str>>(lines: &[S]) -> String {
-    let rows: Vec<Vec<Cow<'_, str>>> = lines
-        .iter()
-        .map(|line| line.as_ref().split('|').map(|cell| shown(cell.trim(), "")).collect())
-        .collect();
+    let cells = |line: &S| line.as_ref().split('|').map(str::to_owned).collect();
+    of_cells(&lines.iter().map(cells).collect::<Vec<_>>())
+}
+
+/// [`format()`] for rows that are already split into cells, which may then contain a `|`.
+#[must_use]
+pub fn of_cells(rows: &[Vec<String>]) -> String {
+    let rows: Vec<Vec<Cow<'_, str>>> =
+        rows.iter().map(|row| row.iter().map(|cell| shown(cell.trim(), "")).collect()).collect();
     let mut widths = Vec::new();
     for row in &rows {
         for (column, cell) in row.iter().enumerate() {

@@ -22,6 +22,12 @@ fn read_zone() -> TimeZone {
     zone.unwrap_or_else(|_| TimeZone::utc())
 }
 
+/// How many seconds the zone of this process is ahead of UTC at a Unix time.
+#[must_use]
+pub fn utc_offset_at(seconds: i64) -> i64 {
+    Wall { seconds, nanos: 0 }.local().offset_seconds()
+}
+
 /// A moment on the wall clock.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(crate) struct Wall {

@@ -32,6 +32,7 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
 use clock::Wall;
+pub use clock::utc_offset_at;
 use format::{Scratch, json, json_note, serf_note};
 pub use syslog::{Syslog, SyslogError};
 

@@ -87,6 +87,7 @@ async fn other(caller: Caller<'_>, request: &api::Request) -> Result<Reply, Erro
         Operation::Acl(it) => acl::write(caller, &it.0, format).await?,
         Operation::Replication => format
             .json(&json::typed(&caller.call("ACL.ReplicationStatus", Vec::new()).await?.whole()?)),
+        _ if request.health.is_some() => return Err(Error::unsupported("consul health")),
         _ => return Err(Error::unsupported("the web UI")),
     };
     Ok(body.into())

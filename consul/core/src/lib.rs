@@ -38,6 +38,7 @@ pub mod entry;
 pub mod fields;
 pub mod filter;
 mod footprint;
+pub mod health;
 pub mod http;
 mod invariant;
 mod json;

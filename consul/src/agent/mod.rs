@@ -70,6 +70,11 @@ pub(crate) struct RunningAgent {
 }
 
 impl RunningAgent {
+    /// Whether this agent's DNS leaves out the instances that have a warning.
+    pub(crate) fn is_dns_only_passing(&self) -> bool {
+        self.dns.get().map_or(self.config.dns.only_passing, |dns| dns.is_only_passing())
+    }
+
     /// Reads or changes the local state.
     pub(crate) fn with_local<T>(&self, call: impl FnOnce(&mut Local, Instant) -> T) -> T {
         self.driver.with(|agent, now| agent.with_local(now, |local| call(local, now)))

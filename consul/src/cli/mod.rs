@@ -16,6 +16,7 @@ mod event;
 mod exec;
 mod export;
 mod handler;
+mod health;
 mod import;
 mod keyring;
 mod kv;

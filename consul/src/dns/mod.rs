@@ -91,6 +91,11 @@ impl Dns {
         self.options().staleness
     }
 
+    /// Whether DNS leaves out the instances that have a warning.
+    pub(crate) fn is_only_passing(&self) -> bool {
+        self.options().settings.only_passing
+    }
+
     fn options(&self) -> Arc<Options> {
         Arc::clone(&self.options.read().unwrap_or_else(PoisonError::into_inner))
     }

@@ -28,7 +28,10 @@ pub(super) async fn answer(
             .filter(|_| response.status == 404 && agent.driver.uses_consul())
             .map_or(response, |error| Response::text(501, error.to_string()))
             .into(),
-        Parsed::Servers(request) => {
+        Parsed::Servers(mut request) => {
+            if let Some(question) = &mut request.health {
+                question.only_passing |= agent.is_dns_only_passing();
+            }
             let policy = CachePolicy::of_http(&request, cache_control)
                 .filter(|_| agent.config.http.use_cache);
             ask_servers(agent, (request, policy), token, recipient).await.into()

@@ -95,7 +95,9 @@ pub(super) async fn run(
         }
         AgentRequest::Reload => done(reload(agent).await),
         AgentRequest::Monitor { level, json } => monitor::stream(agent, &level, json, token),
-        AgentRequest::Metrics { prometheus } => metrics::show(agent, prometheus, pretty).into(),
+        AgentRequest::Metrics { prometheus } => {
+            metrics::show(agent, caller, prometheus, pretty).await.into()
+        }
         AgentRequest::Host => value(pretty, &host::describe()),
         AgentRequest::UiAgent => value(pretty, &ui::agent(&agent.config, &domain(agent), &caller)),
         AgentRequest::Version => value(pretty, &version()),

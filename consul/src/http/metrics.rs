@@ -11,7 +11,9 @@ use rustls::pki_types::UnixTime;
 use serde_json::{Value, json};
 use uwasa_agent::metrics::{Figure, Kind, runtime_gauges};
 use uwasa_agent::task;
+use uwasa_consul_core::acl::Authorizer;
 use uwasa_consul_core::api::{self, Operation};
+use uwasa_consul_core::health::{Health, ServiceCounts, count_instances};
 use uwasa_consul_core::http::{self, AgentRequest, Parsed, Response};
 
 use super::Reply;
@@ -77,7 +79,8 @@ pub(super) fn push_gauges(agent: &Arc<RunningAgent>) {
     let agent = Arc::clone(agent);
     task::spawn(async move {
         loop {
-            for (name, value) in current(&agent) {
+            let services = count_services(&agent, Authorizer::default()).await;
+            for (name, value) in current(&agent, services.as_ref()) {
                 // Without host names, the zeros of a client would overwrite the figures of the servers.
                 if agent.config.server
                     || !(name.starts_with("state.") || name == "session_ttl.active")
@@ -90,8 +93,19 @@ pub(super) fn push_gauges(agent: &Arc<RunningAgent>) {
     });
 }
 
+/// On a server that has state: its instances by health. A large catalog takes too long for a thread that serves requests.
+async fn count_services(agent: &RunningAgent, caller: Authorizer) -> Option<ServiceCounts> {
+    let (view, only_passing) = (agent.driver.view(), agent.is_dns_only_passing());
+    view.has_state().then_some(())?;
+    let count = move || count_instances(&view.store, &caller, only_passing);
+    tokio::task::spawn_blocking(count).await.ok()
+}
+
 /// Gauges that are computed for each request.
-fn current(agent: &RunningAgent) -> Vec<(Cow<'static, str>, u64)> {
+fn current(
+    agent: &RunningAgent,
+    services: Option<&ServiceCounts>,
+) -> Vec<(Cow<'static, str>, u64)> {
     let view = agent.driver.view();
     let store = &view.store;
     let instances = store.services().all().count() as u64;
@@ -125,6 +139,9 @@ fn current(agent: &RunningAgent) -> Vec<(Cow<'static, str>, u64)> {
         let is_waiting = agent.driver.with(|agent, _| agent.waits_for_cluster());
         gauges.push(("client.waiting_for_cluster", is_waiting.into()));
     }
+    gauges.extend(
+        services.map(|it| ("services.without_healthy_instance", it.without_healthy_instance)),
+    );
     gauges.extend(agent.driver.with(|agent, _| agent.gauges()));
     gauges.extend(agent.driver.pool().gauges());
     gauges.extend(agent.tls.settings().certificates.gauges(UnixTime::now()));
@@ -140,10 +157,16 @@ fn current(agent: &RunningAgent) -> Vec<(Cow<'static, str>, u64)> {
     gauges.into_iter().map(|(name, value)| (name.into(), value)).chain(findings).collect()
 }
 
-pub(super) fn show(agent: &RunningAgent, prometheus: bool, pretty: bool) -> Response {
+pub(super) async fn show(
+    agent: &RunningAgent,
+    caller: Authorizer,
+    prometheus: bool,
+    pretty: bool,
+) -> Response {
+    let services = count_services(agent, caller).await;
     agent.driver.publish_counters();
     if !prometheus {
-        return Response::json(&last_interval(agent), pretty);
+        return Response::json(&last_interval(agent, services.as_ref()), pretty);
     }
     if agent.config.telemetry.prometheus_retention.is_zero() {
         return Response::text(
@@ -157,7 +180,17 @@ pub(super) fn show(agent: &RunningAgent, prometheus: bool, pretty: bool) -> Resp
     for (name, labels, total) in agent.driver.with(|agent, _| agent.endpoint_counters()) {
         page.set_part(name, labels, total);
     }
-    current(agent).into_iter().for_each(|(name, value)| page.set_gauge(&name, value as f64));
+    for (name, value) in current(agent, services.as_ref()) {
+        page.set_gauge(&name, value as f64);
+    }
+    for (service, counts) in services.iter().flat_map(|it| &it.readable) {
+        for (health, count) in
+            [Health::Passing, Health::Warning, Health::Critical].into_iter().zip(counts)
+        {
+            let labels = [("service", service.as_str()), ("status", health.as_str())];
+            page.set_labelled_gauge("service.instances", &labels, *count as f64);
+        }
+    }
     runtime_gauges().for_each(|(name, value)| page.set_gauge(name, value));
     let mut response = Response::text(200, format!("{page}{rest}"));
     response.headers =
@@ -165,7 +198,7 @@ pub(super) fn show(agent: &RunningAgent, prometheus: bool, pretty: bool) -> Resp
     response
 }
 
-fn last_interval(agent: &RunningAgent) -> Value {
+fn last_interval(agent: &RunningAgent, services: Option<&ServiceCounts>) -> Value {
     let naming = Naming::new(&agent.config);
     let names = |recorded: &str| {
         naming
@@ -173,7 +206,7 @@ fn last_interval(agent: &RunningAgent) -> Value {
             .into_iter()
             .map(|Name { text, labels }| (format!("consul.{text}"), Value::from_iter(labels)))
     };
-    let counts = current(agent).into_iter().map(|(name, count)| (name, json!(count)));
+    let counts = current(agent, services).into_iter().map(|(name, count)| (name, json!(count)));
     let sizes: Vec<_> =
         counts.chain(runtime_gauges().map(|(name, value)| (name.into(), json!(value)))).collect();
     let (start, figures) = agent.telemetry.last();

@@ -114,6 +114,10 @@ pub struct Request {
     /// The load report is to name every client of the server.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) lists_clients: bool,
+    /// With [`Operation::Changes`]: the report of `consul health` is wanted. This is no operation of its own, because a server of an
+    /// earlier release closes a connection on which it gets an unknown one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<Box<crate::health::Question>>,
     /// What to do.
     pub operation: Operation,
 }
@@ -206,6 +210,7 @@ impl Request {
             translate_for,
             is_for_primary: false,
             lists_clients: false,
+            health: None,
             operation,
         }
     }
@@ -283,7 +288,11 @@ impl Request {
             | Operation::Acl(_)
             | Operation::Replication => Placement::Leader,
             Operation::Operator(operator) => operator.placement(),
-            Operation::Changes => Placement::Server,
+            Operation::Changes => match &self.health {
+                Some(question) if question.is_stale => Placement::Replica(None),
+                Some(_) => Placement::Leader,
+                None => Placement::Server,
+            },
         }
     }
 

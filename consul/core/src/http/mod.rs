@@ -12,6 +12,7 @@ mod body;
 mod ca;
 mod catalog;
 mod coordinate;
+mod health;
 #[cfg(test)]
 mod identity_tests;
 mod kv;
@@ -121,6 +122,7 @@ pub fn parse_with_acls(
 pub fn respond(request: &api::Request, reply: api::Reply) -> Response {
     match &request.operation {
         Operation::Read(read) => read::respond(read, reply),
+        _ if request.health.is_some() => health::respond(reply),
         _ => reply.into(),
     }
 }

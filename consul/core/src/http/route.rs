@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::target::{self, Params};
 use super::{
     AgentRequest, Ask, Outcome, Request, RequestContext, Response, acl, agent, autopilot, ca,
-    catalog, coordinate, kv, login, query, registration, session, summary, tenancy, txn,
+    catalog, coordinate, health, kv, login, query, registration, session, summary, tenancy, txn,
 };
 use crate::api::{Error, Mutation, Operation, Operator, Query};
 use crate::entry::CaChange;
@@ -114,6 +114,7 @@ const ROUTES: &[Route] = &[
     Route("/v1/internal/ui/summary/", GET, summary::handle),
     Route("/v1/internal/ui/agent", GET, |ask| ask.agent(AgentRequest::UiAgent)),
     Route("/v1/internal/ui/changes", GET, |ask| ask.request(Operation::Changes)),
+    Route("/v1/uwasa/health/", GET, health::handle),
     Route("/v1/acl/bootstrap", PUT, acl::bootstrap),
     Route("/v1/acl/replication", GET, |ask| ask.request(Operation::Replication)),
     Route("/v1/acl/tokens", GET, acl::tokens),
@@ -184,13 +185,14 @@ fn find(path: &[u8]) -> Option<(&'static Route, &[u8])> {
 /// Whether a path, still encoded, ends in the id or name of a service or check. That may be any text, such as a URL, so it is not
 /// cleaned. A leading slash and dot segments count as part of it only if they are escaped.
 fn ends_in_id(path: &str) -> bool {
-    const PREFIXES: [&str; 6] = [
+    const PREFIXES: [&str; 7] = [
         "/v1/agent/service/",
         "/v1/agent/check/",
         "/v1/agent/health/service/",
         "/v1/catalog/service/",
         "/v1/health/service/",
         "/v1/health/checks/",
+        "/v1/uwasa/health/",
     ];
     PREFIXES.iter().any(|prefix| path.starts_with(prefix))
         && find(path.as_bytes()).is_some_and(|(_, id)| !id.starts_with(b"/"))

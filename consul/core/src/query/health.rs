@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use uwasa_core::collections::CollectTree as _;
 
-use crate::entry::{CRITICAL, PASSING};
-use crate::store::{NodeRow, ServiceRow, Store};
+use crate::store::{Health, NodeRow, ServiceRow, Store};
 
 /// A service instance that may get traffic.
 #[derive(Clone, Copy, Debug)]
@@ -25,13 +24,6 @@ pub(crate) struct Selection<'a> {
     pub(crate) examined: usize,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Health {
-    Passing,
-    Warning,
-    Critical,
-}
-
 /// The healthy instances that `matches` accepts. `rows` are ordered by node and service ID.
 pub(crate) fn select<'a>(
     store: &'a Store,
@@ -44,14 +36,8 @@ pub(crate) fn select<'a>(
     let worst = |node: &str, service_id: &str| {
         let checks = store.checks().of_service(node, service_id);
         let counted = checks.filter(|row| !ignored.contains(row.check.id.as_str()));
-        let health = counted.map(|row| match row.check.status.as_str() {
-            PASSING => Health::Passing,
-            CRITICAL => Health::Critical,
-            _ => Health::Warning,
-        });
-        health.max().unwrap_or(Health::Passing)
+        counted.map(|row| Health::of(&row.check)).max().unwrap_or(Health::Passing)
     };
-    let tolerated = if only_passing { Health::Passing } else { Health::Warning };
     let mut selection = Selection { instances: Vec::new(), examined: 0 };
     // Instances come node by node, so each node's own checks are read once.
     let mut current: Option<(&str, &NodeRow, Health)> = None;
@@ -66,7 +52,7 @@ pub(crate) fn select<'a>(
         }
         let Some((_, node, node_health)) = current else { continue };
         let health = node_health.max(worst(&row.node, &row.service.id));
-        if health <= tolerated {
+        if health.is_offered(only_passing) {
             selection.instances.push(Instance {
                 node,
                 row,

@@ -175,6 +175,8 @@ pub struct View {
     pub history_seconds: u64,
     /// The result of the last state check.
     pub(crate) verdict: Arc<Verdict>,
+    /// The health of the instances that the entries since the previous view have touched; `None` if the tables were replaced.
+    pub(crate) observations: Option<Vec<crate::store::Observation>>,
 }
 
 impl View {

@@ -60,12 +60,13 @@ impl Server {
         // Autopilot's input depends on the membership.
         self.roster.is_changed |= status.is_some();
         let status = status.map_or_else(|| Arc::clone(&old.status), Arc::new);
-        let (store, changes) = if has_applied {
+        let (store, changes, observations) = if has_applied {
             self.quota.observe(replica.store());
+            let observations = replica.store_mut().take_observations();
             let changes = replica.store_mut().take_changed();
-            (Arc::new(replica.store().clone()), changes)
+            (Arc::new(replica.store().clone()), changes, observations)
         } else {
-            (Arc::clone(&old.store), Vec::new())
+            (Arc::clone(&old.store), Vec::new(), Some(Vec::new()))
         };
         let ended = sessions::ended(&changes, &old.store, replica);
         let verdict = Arc::clone(&self.state_check.verdict);
@@ -79,6 +80,7 @@ impl Server {
             state_limit,
             history_seconds: self.pruning.seconds,
             verdict,
+            observations,
         });
         self.outputs.push(Output::Update(Arc::clone(&self.view), changes));
         self.outputs.extend(ended.into_iter().map(|(id, why)| Output::SessionEnded(id, why)));

@@ -20,6 +20,7 @@ mod key_tree;
 mod kv;
 mod modify_indexes;
 mod nodes;
+mod observations;
 mod pattern;
 mod preconditions;
 mod queries;
@@ -59,6 +60,8 @@ pub(crate) use growth::{Growth, Priority};
 use kv::Lock;
 pub use kv::{Keys, Row};
 pub use nodes::{NodeRow, Nodes};
+pub use observations::Health;
+pub(crate) use observations::{Condition, Observation};
 pub use queries::{Queries, QueryRow};
 pub(crate) use recent::{RECENT_MAX, RecentChange};
 pub use services::{ServiceRow, Services};
@@ -101,6 +104,9 @@ pub struct Store {
     lineage: version::Lineage,
     /// The topics changed since the last [`Self::take_changed`].
     changed: Vec<Watched>,
+    /// What the entry that is being applied has touched, and the observations since the last [`Self::take_observations`].
+    touches: Vec<observations::Touch>,
+    observations: Option<Vec<Observation>>,
 }
 
 /// The result of applying an entry.
@@ -188,6 +194,8 @@ impl Store {
 
     /// Takes the topics changed since the last call, to wake blocking queries.
     pub fn take_changed(&mut self) -> Vec<Watched> {
+        // A copy of a server's store inherits the collecting, and nobody takes its observations.
+        self.observations.iter_mut().for_each(Vec::clear);
         std::mem::take(&mut self.changed)
     }
 
@@ -226,9 +234,21 @@ impl Store {
         caller: &Authorizer,
     ) -> Applied {
         (self.index, self.at) = (log_index, at);
-        let index = self.modify_index();
-        let when = When { index, at };
         self.bound_changes();
+        let applied = self.run_command(When { index: self.modify_index(), at }, command, caller);
+        if !self.touches.is_empty() {
+            self.observe_touched();
+        }
+        applied
+    }
+
+    fn run_command(
+        &mut self,
+        when: When,
+        command: StoreCommand<'_>,
+        caller: &Authorizer,
+    ) -> Applied {
+        let index = when.index;
         Applied::Change(match command {
             StoreCommand::Key { key, change } => self.change_key(when, key, change),
             StoreCommand::Transaction(steps) => {
@@ -287,15 +307,16 @@ impl Store {
 
     /// Runs a change, and rolls it back if it fails.
     fn atomically<T, E>(&mut self, change: impl FnOnce(&mut Self) -> Result<T, E>) -> Result<T, E> {
-        // Cloning the tables is cheap, but cloning the changed topics is not: they accumulate during a batch of entries.
+        // Cloning the tables is cheap, but cloning the changed topics and the observations is not: they accumulate during a batch of entries.
         let mut changed = std::mem::take(&mut self.changed);
+        let observations = self.observations.as_mut().map(std::mem::take);
         let before = self.clone();
         let done = change(self);
         if done.is_err() {
             *self = before;
         }
         changed.append(&mut self.changed);
-        self.changed = changed;
+        (self.changed, self.observations) = (changed, observations);
         done
     }
 

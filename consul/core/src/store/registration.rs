@@ -1,9 +1,10 @@
 //! Registers and deregisters nodes, services and checks, and raises the affected indexes.
 
 use super::journal::Part;
+use super::observations::Touch;
 use super::recent::ChangeKind;
 use super::{ApplyError, CheckRow, NodeRow, Store, Topic, When};
-use crate::entry::{CheckWrite, Deregistration, Node, NodeWrite, ServiceWrite, folded};
+use crate::entry::{CheckWrite, Deregistration, Node, NodeWrite, PASSING, ServiceWrite, folded};
 
 impl Store {
     /// Raises the indexes of a node and of one service on it, given by id; `None`: of all its services.
@@ -112,7 +113,11 @@ impl Store {
             if renamed.is_none() {
                 self.note(ChangeKind::InstanceRegistered, node, &service.name);
             }
+            if renamed.as_ref().is_none_or(|former| folded(former) != folded(&service.name)) {
+                self.note_touch(|| Touch::Added { node: folded(node), id: service.id.clone() });
+            }
             if let Some(former) = renamed {
+                self.note_removal(node, &service.id, &former);
                 self.touch_former(index, &former, node, &service.id);
             }
             self.record(Part::Service(folded(&service.name)));
@@ -139,11 +144,17 @@ impl Store {
             }
             let old = self.checks.get(node, &check.id);
             let before = old.map(|row| row.check.status.clone());
+            // The first output of a failing check explains an outage that has already begun.
+            let matters = old.map_or(check.status != PASSING, |row| {
+                (&row.check.status, &row.check.service_id) != (&check.status, &check.service_id)
+                    || check.status != PASSING && row.check.output.is_empty()
+            });
             // The check leaves its service, or gets a timing, which is no part of its row.
             let old = old.filter(|row| {
                 row.check.service_id != check.service_id || self.checks.timing(row) != timing
             });
             if let Some(former) = old.map(|row| row.check.service_id.clone()) {
+                self.note_checked(node, &former);
                 self.touch_checks(when.index);
                 if !is_node_touched {
                     self.touch(when.index, node, Some(&former));
@@ -154,6 +165,9 @@ impl Store {
                 continue;
             }
             self.note_check(node, check, (&before.unwrap_or_default(), &check.status));
+            if matters {
+                self.note_checked(node, &check.service_id);
+            }
             self.mark_changed([Topic::Checks]);
             if !is_node_touched {
                 self.touch(when.index, node, about);
@@ -190,6 +204,7 @@ impl Store {
         own.iter().for_each(|check| self.remove_check(when, node, check));
         if let Some(service) = self.services.remove(when.index, node, id) {
             self.note(ChangeKind::InstanceDeregistered, node, &service.name);
+            self.note_removal(node, id, &service.name);
             self.mark_changed([Topic::Services]);
             self.touch_former(when.index, &service.name, node, id);
             self.touch(when.index, node, Some(id));
@@ -201,6 +216,7 @@ impl Store {
         if let Some(row) = self.checks.remove(when.index, node, id) {
             let about = Some(row.check.service_id.as_str()).filter(|id| !id.is_empty());
             self.note_check(node, &row.check, (&row.check.status, ""));
+            self.note_checked(node, &row.check.service_id);
             self.mark_changed([Topic::Checks]);
             self.touch(when.index, node, about);
             self.end_sessions(when, node, Some(id));
@@ -210,6 +226,8 @@ impl Store {
     /// Removes a node with its services, checks, coordinate and sessions. Returns its create index.
     pub(super) fn remove_node(&mut self, when: When, name: &str) -> Option<u64> {
         let row = self.nodes.remove(when.index, name)?;
+        // ACL rules judge the notes of these removals by the name as it was registered.
+        let name = row.node.name.as_str();
         let services: Vec<String> =
             self.services.of_node(name).map(|row| row.service.id.clone()).collect();
         services.iter().for_each(|id| self.remove_service(when, name, id));

@@ -1,10 +1,31 @@
-//! The commands for operating servers: `migrate`, `operator`, `snapshot` and `top`.
+//! The commands for operators: `health`, `migrate`, `operator`, `snapshot` and `top`.
 
 use super::Kind::{Duration, List, Number, Switch, Text};
 use super::{Command, FORMAT, Flag, command, local};
-use crate::cli::{claim_clients, data_dir, migrate, operator, snapshot, snapshot_agent, top};
+use crate::cli::{
+    claim_clients, data_dir, health, migrate, operator, snapshot, snapshot_agent, top,
+};
 
-pub(super) static COMMANDS: [Command; 19] = [
+pub(super) static COMMANDS: [Command; 20] = [
+    command(
+        "health",
+        "[SERVICE]",
+        "Lists the health of all services or of one service's instances, or when and why they were out of DNS",
+        &[
+            FORMAT,
+            Flag(
+                "passing",
+                Switch,
+                "Counts an instance with a warning as out of DNS, as dns_config.only_passing does",
+            ),
+            Flag(
+                "since",
+                Duration,
+                "Lists each time that an instance was out of DNS within this time, such as 12h",
+            ),
+        ],
+        health::run,
+    ),
     command(
         "migrate check",
         "[FILE…]",

@@ -10,6 +10,7 @@ mod clients;
 mod damage;
 mod datacenters;
 mod faults;
+mod health;
 mod history;
 mod keys;
 mod lan;

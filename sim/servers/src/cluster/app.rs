@@ -3,7 +3,7 @@
 
 mod api;
 pub(super) mod cached;
-mod dns;
+pub(super) mod dns;
 mod keys;
 mod lock;
 mod lookup;

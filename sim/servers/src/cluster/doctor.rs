@@ -6,7 +6,6 @@ use uwasa_consul_core::agent::Input;
 use uwasa_consul_core::doctor::{
     Assessment, Examination, Finding, HostFacts, Member, QUERY, Report, Step, Survey, judge, listed,
 };
-use uwasa_consul_core::rpc::Staleness;
 use uwasa_core::collections::CollectTree as _;
 use uwasa_core::command::Command;
 use uwasa_core::io::QueryId;
@@ -81,15 +80,16 @@ impl Examiner<'_> {
 
     pub(super) fn run(&mut self, host: NodeIndex, work: Work, context: &mut Context<'_>) {
         let (name, now) = (context.scenario.node_name(host), context.local(host));
+        let staleness = super::app::dns::staleness(&self.0.plan);
         let Some(process) = self.0.process(host) else { return };
         match (work, &mut process.examination) {
             (Work::Take(Tapped::Query(query)), _) => {
-                process.agent.handle(Input::Examined(Staleness::Any), now);
+                process.agent.handle(Input::Examined(staleness), now);
                 self.respond(host, query.id, context);
             }
             (Work::Respond(query), _) => self.respond(host, query, context),
             (Work::Begin, None) => {
-                process.agent.handle(Input::Examined(Staleness::Any), now);
+                process.agent.handle(Input::Examined(staleness), now);
                 let (members, own) = (self.members(host, context), self.own_report(host, context));
                 let (examination, first) = Examination::begin(name, members, own, now);
                 if let Some(process) = self.0.process(host) {

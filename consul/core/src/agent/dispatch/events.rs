@@ -44,6 +44,7 @@ impl Agent {
         self.shared.measure_lag();
         self.shared.note_commits(self.shared.view.store.index() > before.store.index());
         self.requests().date_changes(before.store.modify_index());
+        self.requests.health.on_view(&before, &self.shared);
         self.acl_duties().on_acl_changes(&before.store);
         self.requests().wake_readers(&before.store, changes);
         if self.shared.view.store.restored_at() != before.store.restored_at() {

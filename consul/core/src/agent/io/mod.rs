@@ -23,7 +23,7 @@ pub(super) use error::NodeConflict;
 pub use error::{CallError, ClusterError};
 pub(super) use feed::Feed;
 pub use member::{ConsulServer, Datacenter, Member, WanMember};
-pub(super) use response::{Content, Reading, Writing};
+pub(super) use response::{Content, HealthSource, Reading, Writing};
 pub use response::{Response, answer_dns, outcome};
 pub(super) use viewed::{CacheStatus, Proof, Viewed};
 pub use viewed::{SharedSnapshot, ViewState};

@@ -18,10 +18,13 @@ use crate::agent::meter::Account;
 use crate::api::{self, Format, Operation, Pending, QueryMeta};
 use crate::dns::{self, Answerer, Outcome, QueryContext, Source};
 use crate::entry::folded;
+use crate::health::Past;
 use crate::memo::Memo;
 use crate::mutant::{Mutant, Planted};
 use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
 use crate::store::{Applied, Snapshot, Store, Topic};
+
+const NOT_CAUGHT_UP: &str = "This server has not caught up with a leader since its start, so it knows no past of the services";
 
 /// A response that is decided, but may not be rendered yet.
 pub struct Response {
@@ -56,6 +59,16 @@ pub(in crate::agent) struct Reading {
     /// Shuffles the answers of DNS.
     pub(in crate::agent) seed: [u8; 32],
     pub(in crate::agent) mutant: Planted,
+    /// Only for the report of `consul health`.
+    pub(in crate::agent) health: Option<Box<HealthSource>>,
+}
+
+/// What the report of `consul health` needs besides the state.
+#[derive(Clone)]
+pub(in crate::agent) struct HealthSource {
+    pub(in crate::agent) past: Past,
+    pub(in crate::agent) server: String,
+    pub(in crate::agent) timestamp: fn(Duration) -> String,
 }
 
 /// A write that was applied.
@@ -192,7 +205,7 @@ impl Reading {
                 &it.settings,
                 it.by_datagram,
             ),
-            _ => true,
+            _ => self.health.is_none(),
         }
     }
 
@@ -231,7 +244,14 @@ impl Reading {
                 reply
             }
             Operation::Renew(id) => api::renewed(&self.store, *id, format),
-            _ => api::Body::Empty.into(),
+            _ => match (&request.health, self.health.as_deref()) {
+                (Some(question), Some(HealthSource { past, server, timestamp })) => {
+                    let (asked, clock) = ((&**question, &self.caller), (format.now, *timestamp));
+                    format.json(&past.report(&self.store, asked, server, clock)).into()
+                }
+                (Some(_), None) => api::Error::Failed(NOT_CAUGHT_UP.to_owned()).into(),
+                (None, _) => api::Body::Empty.into(),
+            },
         }
     }
 

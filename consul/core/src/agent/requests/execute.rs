@@ -126,6 +126,10 @@ impl Requests<'_> {
             Operation::Renew(id) => {
                 self.ask(task, Request::Ask(Ask::Renew(*id)), Wait::Order(None))
             }
+            Operation::Changes if let Some(question) = &request.health => {
+                let mode = if question.is_stale { Consistency::Stale } else { Consistency::Leader };
+                self.read(task, mode);
+            }
             Operation::Changes => {
                 let body = self.recent_changes(caller, format);
                 self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
@@ -395,7 +399,9 @@ impl Requests<'_> {
         if matches!(*task.request, RpcRequest::Dns(_)) {
             self.shared.rng.fill(&mut seed);
         }
+        let asks_health = matches!(&*task.request, RpcRequest::Api(it) if it.health.is_some());
         Reading {
+            health: asks_health.then(|| self.health.source(self.shared)).flatten(),
             request: Arc::clone(&task.request),
             store,
             memo: Arc::clone(self.memo),

@@ -207,7 +207,14 @@ impl Requests<'_> {
             RpcResponse::Download { .. } => {
                 self.finish(task, Ok(Content::Remote(response, link).into()));
             }
-            response => self.finish(task, Ok(Response::from(response))),
+            response => {
+                if matches!((&response, &task.origin), (RpcResponse::Dns(_), Origin::Driver))
+                    && api::is_local(task.request.datacenter(), &self.shared.datacenter)
+                {
+                    self.shared.note_dns_answer(&task.credential);
+                }
+                self.finish(task, Ok(Response::from(response)));
+            }
         }
     }
 

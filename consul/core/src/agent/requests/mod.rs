@@ -14,6 +14,7 @@ mod execute;
 mod failover;
 mod forwarding;
 mod freshness;
+mod health;
 mod load;
 mod operator;
 mod progress;
@@ -33,6 +34,7 @@ use uwasa_core::time::Instant;
 use acl::AclState;
 pub(super) use acl::ReplicationStatus;
 use coordinates::Reports;
+use health::HealthHistory;
 use load::Load;
 use progress::Confirmations;
 use recent::Recent;
@@ -54,6 +56,7 @@ pub(super) struct RequestState {
     pub(super) confirmations: Confirmations,
     coordinates: Reports,
     recent: Recent,
+    pub(super) health: HealthHistory,
     pub(super) memo: Arc<Memo>,
 }
 
@@ -67,6 +70,7 @@ impl RequestState {
             confirmations: Confirmations::default(),
             coordinates: Reports::new(),
             recent: Recent::new(),
+            health: HealthHistory::default(),
             memo: Arc::default(),
         }
     }
@@ -81,21 +85,44 @@ pub(super) struct Requests<'a> {
     confirmations: &'a mut Confirmations,
     coordinates: &'a mut Reports,
     recent: &'a mut Recent,
+    health: &'a mut HealthHistory,
     memo: &'a Arc<Memo>,
     shared: &'a mut Shared,
 }
 
 impl<'a> Requests<'a> {
     pub(super) fn new(state: &'a mut RequestState, shared: &'a mut Shared) -> Self {
-        let RequestState { tasks, acl, load, views, confirmations, coordinates, recent, memo } =
-            state;
+        let RequestState {
+            tasks,
+            acl,
+            load,
+            views,
+            confirmations,
+            coordinates,
+            recent,
+            health,
+            memo,
+        } = state;
         let now = shared.now;
-        Self { now, tasks, acl, load, views, confirmations, coordinates, recent, memo, shared }
+        Self {
+            now,
+            tasks,
+            acl,
+            load,
+            views,
+            confirmations,
+            coordinates,
+            recent,
+            health,
+            memo,
+            shared,
+        }
     }
 
     /// The upkeep that any timeout of the agent is good for.
     pub(super) fn on_timeout(&mut self) {
         self.load.advance(self.now);
+        self.health.advance(self.shared);
         let Shared { links, wan, .. } = &self.shared;
         self.confirmations.retain(|it| links.dialled.contains_key(&it) || wan.has_link(it));
     }

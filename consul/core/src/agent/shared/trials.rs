@@ -6,8 +6,9 @@ use uwasa_core::time::{Instant, SECOND};
 
 use super::Shared;
 use crate::doctor::{Failure, Trial};
+use crate::http::TokenKind;
 use crate::mutant::Mutant;
-use crate::rpc::Staleness;
+use crate::rpc::{Credential, Staleness};
 
 /// A leader that has committed nothing for this long has stalled. That raises alerts at once, so a slow fsync must take less.
 const STALL_TIME: u64 = 5 * SECOND;
@@ -98,6 +99,18 @@ impl Shared {
         }
         let since = trials.waiting_since.filter(|_| !has_applied).unwrap_or(self.now);
         trials.waiting_since = (leads && raft.last_log.index > raft.applied_index).then_some(since);
+    }
+
+    /// Notes that a server has answered a DNS query of this client. That is what a trial would show, so an examination soon
+    /// afterwards asks no server.
+    pub(in crate::agent) fn note_dns_answer(&mut self, credential: &Credential) {
+        for (kind, trial) in
+            [(TokenKind::Default, Trial::Lookup), (TokenKind::Dns, Trial::LookupAsDns)]
+        {
+            if matches!(credential, Credential::Token(token) if token == self.gate.token(kind)) {
+                self.trials.note_success(trial, self.now);
+            }
+        }
     }
 
     /// Logs the beginning and the end of a time in which this leader commits nothing.

@@ -14,7 +14,7 @@
 
 mod stranded;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_core::time::SECOND;
 use uwasa_sim_engine::check::{Finding, Map};
@@ -53,6 +53,8 @@ struct Pending {
 pub(super) struct Checker {
     /// The index and the hash of the committed data.
     committed: Map<Watched, Version>,
+    /// The same for all data that was ever committed.
+    history: BTreeSet<(Watched, u64, u64)>,
     known: Map<u32, Known>,
     /// By target and client.
     pending: BTreeMap<(Watched, u32), Pending>,
@@ -78,6 +80,7 @@ impl Checker {
 
     fn change(&mut self, at: Nanos, target: Watched, version: Version) {
         self.committed.insert(target, version);
+        self.history.insert((target, version.index, version.content));
         for (_, query) in self.pending.range_mut((target, 0)..=(target, u32::MAX)) {
             let since = query.outdated_since.unwrap_or(at);
             query.outdated_since =
@@ -89,8 +92,9 @@ impl Checker {
     fn hides_change(&self, watch: &Watch, answer: Version, truth: &Truth) -> bool {
         let Some(known) = self.known.get(&watch.client) else { return false };
         // Two histories may each have changed the data at the same index. No index can tell those apart, in Consul neither.
+        // The data may have changed again while the answer was on its way, and the watcher's next query then returns at once.
         let is_reused = truth.replaced_at.is_some_and(|at| known.began <= at || watch.stale)
-            && self.committed.get(&watch.target).is_some_and(|it| it.index == answer.index);
+            && self.history.contains(&(watch.target, answer.index, answer.content));
         [watch.index, known.version.index] == [answer.index; 2]
             && answer.content != known.version.content
             && !is_reused
@@ -303,6 +307,14 @@ mod tests {
             after(3, 5),
             "the watcher on host4 keeps outdated data of key a: an answer has other data under its index 5"
         );
+    }
+
+    #[test]
+    fn a_reused_index_is_recognized_although_the_data_has_changed_again() {
+        let mut stand = waiting();
+        stand.replace_cluster(10).observe(11, 0, &changed(5, 30));
+        stand.observe(11, 0, &changed(6, 31));
+        assert_eq!(stand.observe(12, 3, &ended(watch(2, 5), 5, 30)).first(), "");
     }
 
     #[test]

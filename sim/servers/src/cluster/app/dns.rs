@@ -50,12 +50,17 @@ pub(super) fn query(labels: &[&str], context: &RequestContext, plan: &Servers) -
     };
     let mut question = DnsQuestion::new(message.into(), settings, &context.node);
     question.by_datagram = false;
-    question.staleness = match agent.max_stale {
-        _ if !agent.allow_stale && !plan.views.caches_dns => Staleness::Leader,
+    question.staleness = staleness(plan);
+    RpcRequest::Dns(question)
+}
+
+/// Whose catalog may answer the DNS of the agents.
+pub(in crate::cluster) fn staleness(plan: &Servers) -> Staleness {
+    match plan.agent.max_stale {
+        _ if !plan.agent.allow_stale && !plan.views.caches_dns => Staleness::Leader,
         Some(limit) => Staleness::AtMost(Duration::from_nanos(limit)),
         None => Staleness::Any,
-    };
-    RpcRequest::Dns(question)
+    }
 }
 
 fn skip(message: &mut &[u8], bytes: usize) -> Option<()> {

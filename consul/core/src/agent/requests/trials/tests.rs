@@ -2,9 +2,10 @@
 
 use crate::agent::Input;
 use crate::agent::net::{CLIENT, Net, PRIMARY, ROOT, SECONDARY};
+use crate::dns::tests as dns;
 use crate::doctor::{Failure, HostFacts, Report, Trial};
 use crate::http::TokenKind;
-use crate::rpc::Staleness;
+use crate::rpc::{DnsQuestion, RpcRequest, Staleness};
 
 fn begin(net: &mut Net, agent: u8) {
     net.input(agent, Input::Examined(Staleness::Any));
@@ -87,4 +88,20 @@ fn a_short_outage_leaves_a_trial_undecided_and_is_no_failure() {
     net.isolated.clear();
     let late = report_after(net, CLIENT, 5);
     assert!(!late.is_trying && late.failures.is_empty(), "{late:?}");
+}
+
+#[test]
+fn a_client_whose_dns_has_just_been_answered_asks_no_server() {
+    let net = &mut Net::new();
+    for (seconds, asks) in [(1, false), (4, true)] {
+        let question = dns::question("web.service.consul", dns::A).to_vec().unwrap();
+        let request = RpcRequest::Dns(DnsQuestion::new(question.into(), dns::settings(), "n1"));
+        net.submit(CLIENT, "", request).unwrap();
+        net.pass(seconds);
+        net.calls.clear();
+        begin(net, CLIENT);
+        let report = report_after(net, CLIENT, 0);
+        assert!(!report.is_trying && report.failures.is_empty(), "{report:?}");
+        assert_eq!(!net.calls.is_empty(), asks);
+    }
 }

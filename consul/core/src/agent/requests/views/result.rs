@@ -146,15 +146,15 @@ impl Views {
         let former = self.replace_rows(key, Some(rows));
         let (before, former_index) =
             (former.as_ref().map_or(&after, |it| &it.store), former.as_ref().map(|it| it.index));
+        let has_other_source = former.as_ref().is_some_and(|it| it.source != source)
+            || after.modify_index() < before.modify_index();
         if after.restored_at() > before.restored_at() {
             // As on a server, a restore also ends the queries whose index is from another cluster.
             for mut reader in self.take_readers(key, true, &|it| it.known > index) {
                 reader.has_blocked = true;
                 self.await_anew(reader, key, cx);
             }
-        } else if former.as_ref().is_some_and(|it| it.source != source)
-            || after.modify_index() < before.modify_index()
-        {
+        } else if has_other_source {
             // Only the new server can tell whether it lags, or has been rebuilt or rolled back. See `requests/repeated.rs`.
             // While the rows stay the same, it is enough that their next change will get an index above the reader's.
             let highest = if changes.is_empty() { after.modify_index() } else { index };
@@ -162,17 +162,17 @@ impl Views {
             for reader in self.take_readers(key, true, &is_ahead) {
                 self.exit(reader, Exit::Forward);
             }
-            // If the new history has used the same index for other rows, only an error makes a caller start over.
-            let rows_of =
-                |it: &Store, subject| it.delta(subject, None, Authorizer::open()).encode();
-            let differs = |subject| rows_of(before, subject) != rows_of(&after, subject);
-            if former_index == Some(index)
-                && !changes.is_empty()
-                && key.selector.local_subject().is_some_and(differs)
-            {
-                for reader in self.take_readers(key, true, &|it| it.known == index) {
-                    self.exit(reader, Exit::Unavailable);
-                }
+        }
+        // If the new history has used the same index for other rows, only an error makes a caller start over.
+        let rows_of = |it: &Store, subject| it.delta(subject, None, Authorizer::open()).encode();
+        let differs = |subject| rows_of(before, subject) != rows_of(&after, subject);
+        if has_other_source
+            && former_index == Some(index)
+            && !changes.is_empty()
+            && key.selector.local_subject().is_some_and(differs)
+        {
+            for reader in self.take_readers(key, true, &|it| it.known == index) {
+                self.exit(reader, Exit::Unavailable);
             }
         }
         let mut impact = Impact::new([before, &after], changes, &settings.context.datacenter);

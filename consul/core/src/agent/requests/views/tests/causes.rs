@@ -187,3 +187,23 @@ fn rows_of_a_right_that_was_granted_for_a_while_go_with_it() {
         assert!(!shows(&mut net), "{path}");
     }
 }
+
+#[test]
+fn a_restore_into_a_new_cluster_at_the_index_of_a_reader_fails_that_reader() {
+    let mut net = cluster(40);
+    let (backup, id) = (Snapshot::of(&net.agent(PRIMARY).view().store).encode(), Uuid::max());
+    register(&mut net, 7, "critical");
+    let index = |net: &mut _| get(net, PRIMARY, ROOT, WEB).header("X-Consul-Index").to_owned();
+    let (known, reader) = (index(&mut net), watch(&mut net, CLIENT, ROOT, WEB));
+    net.isolate(CLIENT);
+    net.start(PRIMARY);
+    for step in [Step::Begin(id), Step::Chunk(id, 0, backup.into()), Step::Commit(id, 1)] {
+        outcome(net.submit(PRIMARY, ROOT, RpcRequest::Backup(BackupCall::Restore(step, 1))))
+            .unwrap();
+    }
+    assert_eq!(index(&mut net), known);
+    assert!(net.done.is_empty());
+    net.isolated.clear();
+    net.pass(3);
+    assert!(net.done[&(CLIENT, reader)].is_err());
+}
