@@ -14,8 +14,10 @@ use super::clock::Wall;
 /// with somebody's name or payload, and would forge a record.
 const LINES: &str = "lines";
 
-/// Fields that JSON has besides the message, which names them too where Serf's does.
-const MENTIONED: [&str; 2] = ["member", "address"];
+/// Fields that JSON has besides the message, which names them too where Serf's does. Those after the first two are of the
+/// lines about `consul`'s HTTP requests.
+const MENTIONED: [&str; 7] =
+    ["member", "address", "action", "object", "object_node", "object_datacenter", "detail"];
 
 /// Serf's name of a level.
 pub(crate) fn level_name(level: Level) -> &'static str {

@@ -21,7 +21,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fmt;
 use std::io::Write;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use metrics::counter;
@@ -94,6 +94,7 @@ impl Log {
             format: Format::Serf,
             least: level,
             capacity: QUIET_BACKLOG,
+            shows_debug: AtomicBool::new(level >= Level::DEBUG),
             state: Mutex::new(State::new(level, Output::None)),
         })
     }
@@ -106,6 +107,7 @@ impl Log {
             format,
             least: Level::TRACE,
             capacity: BACKLOG,
+            shows_debug: AtomicBool::new(level >= Level::DEBUG),
             state: Mutex::new(State::new(level, output)),
         })
     }
@@ -134,7 +136,17 @@ impl Log {
 
     /// Changes the least level written. A quiet log keeps the level that it was made with.
     pub fn set_level(&self, level: Level) {
-        self.shared.lock().level = level;
+        let mut state = self.shared.lock();
+        state.level = level;
+        self.shared.note_readers(&state);
+    }
+
+    /// Whether the output or a monitor shows debug records. Every record is formatted for the backlog whatever the level,
+    /// so code that would log one for each request asks this first. It takes no lock.
+    #[inline]
+    #[must_use]
+    pub fn shows_debug(&self) -> bool {
+        self.shared.shows_debug.load(Ordering::Relaxed)
     }
 
     /// Sends records of at least the level written to syslog too, from now on and without regard to the release.
@@ -154,6 +166,7 @@ impl Log {
         // Those who have gone are found by records otherwise, and it may be long until one of their level.
         state.monitors.retain(|known| !known.sender.is_closed());
         state.monitors.push(Listener { level, sender, dropped: Arc::clone(&dropped) });
+        self.shared.note_readers(&state);
         Monitor { backlog, lines, dropped }
     }
 }
@@ -182,12 +195,20 @@ struct Shared {
     /// Lesser records are not even kept.
     least: Level,
     capacity: usize,
+    /// See [`Log::shows_debug`].
+    shows_debug: AtomicBool,
     state: Mutex<State>,
 }
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// To be called when the level or the monitors may have changed.
+    fn note_readers(&self, state: &State) {
+        let mut levels = state.monitors.iter().map(|monitor| monitor.level).chain([state.level]);
+        self.shows_debug.store(levels.any(|level| level >= Level::DEBUG), Ordering::Relaxed);
     }
 }
 
@@ -324,6 +345,7 @@ impl Subscriber for Subscribed {
         let mut state = shared.lock();
         state.keep(shared.capacity, level, &line);
         state.tell_monitors(level, &line);
+        shared.note_readers(&state);
         if level > state.level {
             return;
         }

@@ -37,6 +37,19 @@ fn open(level: Level, format: Format) -> (Log, Dispatch, Writes) {
     (log, dispatch, writes)
 }
 
+#[test]
+fn debug_records_are_shown_while_the_level_or_a_monitor_asks_for_them() {
+    let (log, dispatch, _) = open(Level::INFO, Format::Serf);
+    assert!(!log.shows_debug());
+    let monitor = log.monitor(Level::TRACE);
+    assert!(log.shows_debug());
+    drop(monitor);
+    dispatcher::with_default(&dispatch, || debug!(target: "agent", "finds that it has gone"));
+    assert!(!log.shows_debug());
+    log.set_level(Level::DEBUG);
+    assert!(log.shows_debug());
+}
+
 /// Replaces the time at the start, after checking its form.
 fn masked(line: &str) -> String {
     let (blanks, rest) = line.split_at(line.len() - line.trim_start_matches(' ').len());
