@@ -27,11 +27,14 @@ const METADATA: [&str; 4] = ["createindex", "modifyindex", "lockindex", "session
 
 /// A key to write.
 #[derive(Default)]
-struct Row {
-    key: String,
-    flags: u64,
-    value: Bytes,
+pub(super) struct Row {
+    pub(super) key: String,
+    pub(super) flags: u64,
+    pub(super) value: Bytes,
 }
+
+/// Says what a key must not do or be, if the command cannot write it.
+type KeyRule = fn(&str) -> Option<&'static str>;
 
 /// Why `kv import` fails.
 #[derive(Debug, thiserror::Error)]
@@ -78,6 +81,14 @@ pub(super) struct Problems {
     count: usize,
 }
 
+impl Problems {
+    /// The first problem alone, for another command's message.
+    pub(super) fn first(&self) -> String {
+        let Some((position, problem)) = self.first.first() else { return String::new() };
+        format!("{} ({position})", problem.to_string().trim_start_matches("Error! "))
+    }
+}
+
 impl fmt::Display for Problems {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // This names the key and the byte, and is Consul's text byte for byte.
@@ -97,6 +108,7 @@ impl fmt::Display for Problems {
 /// Collects the problems of a text.
 struct Checker<'a> {
     text: &'a str,
+    key_rule: KeyRule,
     found: Problems,
 }
 
@@ -111,7 +123,7 @@ impl Checker<'_> {
 
 pub(super) fn run(call: &Call) -> CommandResult {
     let arg = call.only(ImportError::NoData)?;
-    let rows = read(&decoded(arg).map_err(ImportError::Data)?, call.text("prefix"))?;
+    let rows = read(&decoded(arg).map_err(ImportError::Data)?, call.text("prefix"), key_problem)?;
     check_sizes(call, &rows)?;
     let mut written = BTreeSet::new();
     for (done, Row { key, flags, value }) in rows.iter().enumerate() {
@@ -136,8 +148,9 @@ pub(super) fn run(call: &Call) -> CommandResult {
     Ok(0)
 }
 
-fn read(text: &str, prefix: &str) -> Result<Vec<Row>, ImportError> {
-    let mut checker = Checker { text, found: Problems { first: Vec::new(), count: 0 } };
+/// Parses the JSON of `kv export`, and puts `prefix` before each key.
+pub(super) fn read(text: &str, prefix: &str, key_rule: KeyRule) -> Result<Vec<Row>, ImportError> {
+    let mut checker = Checker { text, key_rule, found: Problems { first: Vec::new(), count: 0 } };
     let mut rows = Vec::new();
     let each = |item| {
         let row = row(item, prefix, &mut checker);
@@ -180,7 +193,7 @@ fn row(item: Node, prefix: &str, checker: &mut Checker<'_>) -> Row {
     match key {
         Some((at, key)) => {
             row.key = format!("{prefix}{key}");
-            if let Some(why) = key_problem(&row.key) {
+            if let Some(why) = (checker.key_rule)(&row.key) {
                 checker.add(at, Problem::InvalidKey(quoted(&row.key), why));
             }
         }

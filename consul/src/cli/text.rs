@@ -77,7 +77,7 @@ fn read_file(path: &str) -> io::Result<Vec<u8>> {
     if metadata.len() > DATA_BYTES_MAX { Err(too_large()) } else { read_all(file) }
 }
 
-fn read_all(source: impl Read) -> io::Result<Vec<u8>> {
+pub(super) fn read_all(source: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     source.take(DATA_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > DATA_BYTES_MAX { Err(too_large()) } else { Ok(bytes) }

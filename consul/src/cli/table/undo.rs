@@ -1,11 +1,14 @@
-//! The commands that read earlier keys from a backup or a data directory.
+//! The commands that read earlier keys from a backup, an export or a data directory.
 
 use super::Kind::{Number, Switch, Text};
 use super::{Command, Flag, command, local};
 use crate::cli::{export, undo};
 
-const FROM: Flag =
-    Flag("from", Text(""), "A backup in either format, or a server's data directory");
+const FROM: Flag = Flag(
+    "from",
+    Text(""),
+    "A backup in either format, the JSON of kv export, or a server's data directory",
+);
 const BEFORE: Flag = Flag(
     "before",
     Text(""),

@@ -11,7 +11,7 @@ use uwasa_consul_core::storage::history::{Change, Effect, Item, Token, changes};
 use uwasa_consul_core::store::Row;
 
 use super::source::{Progress, directory};
-use super::{UndoError, printable};
+use super::{UndoError, common_folder, printable};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::text::write;
 use crate::cli::warn;
@@ -128,14 +128,6 @@ fn short_name(Token { accessor, description }: &Token) -> String {
     } else {
         format!("{name} ({})", printable(description.as_bytes()))
     }
-}
-
-/// The deepest folder that holds all these sorted keys, but no less than the prefix.
-fn common_folder<'a>(keys: &[&'a [u8]], prefix: &[u8]) -> &'a [u8] {
-    let (first, last) = (keys[0], keys[keys.len() - 1]);
-    let common = first.iter().zip(last).take_while(|(one, other)| one == other).count();
-    let folder = first[..common].iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
-    &first[..folder.max(prefix.len())]
 }
 
 /// One object a line, so that a script can read a long history as a stream.

@@ -1,7 +1,8 @@
-//! The commands that read earlier keys from a backup or a data directory: `kv history`, `kv restore` and `kv export -from`.
-//! [`uwasa_consul_core::storage::history`] makes their decisions.
+//! The commands that read earlier keys from a backup, an export or a data directory: `kv history`, `kv restore` and
+//! `kv export -from`. [`uwasa_consul_core::storage::history`] makes their decisions.
 
 mod changes;
+mod exported;
 mod restore;
 mod source;
 
@@ -21,11 +22,13 @@ pub(super) use source::Source;
 /// Why one of these commands fails.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum UndoError {
-    #[error("Missing -from: name a server's data directory, or a backup")]
+    #[error("Missing -from: name a server's data directory, a backup, or the JSON of kv export")]
     NoSource,
     #[error("Missing PREFIX argument: name the keys to restore, or \"\" for all")]
     NoPrefix,
-    #[error("-before needs -from with a server's data directory: a backup holds only one state")]
+    #[error(
+        "-before needs -from with a server's data directory: a backup holds only one state, as does an export"
+    )]
     BeforeWithoutHistory,
     #[error("-from={0} is a file: only a server's data directory has a history")]
     NoDirectory(String),
@@ -45,6 +48,12 @@ pub(super) enum UndoError {
     Open { path: String, error: io::Error },
     #[error("cannot read the backup {path}: {error}")]
     Backup { path: String, error: ArchiveError },
+    #[error("cannot read {path}, which is no backup, as the JSON of kv export: {why}")]
+    Export { path: String, why: String },
+    #[error(
+        "the export has no key with the prefix \"{0}\", so every such key would be deleted: name the prefix that was exported, or use kv delete -recurse. Nothing was written."
+    )]
+    EmptyExport(String),
     #[error(transparent)]
     History(#[from] HistoryError),
     #[error(
@@ -85,6 +94,14 @@ pub(super) fn printable(bytes: &[u8]) -> String {
         chunk.invalid().iter().for_each(|byte| _ = write!(text, "\\x{byte:02x}"));
     }
     text
+}
+
+/// The deepest folder that holds all these sorted keys, but no less than the prefix.
+fn common_folder<'a>(keys: &[&'a [u8]], prefix: &[u8]) -> &'a [u8] {
+    let (first, last) = (keys[0], keys[keys.len() - 1]);
+    let common = first.iter().zip(last).take_while(|(one, other)| one == other).count();
+    let folder = first[..common].iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1);
+    &first[..folder.max(prefix.len())]
 }
 
 /// A prefix as `kv get` takes it, where a leading slash does not count.

@@ -30,6 +30,9 @@ pub(in crate::cli) fn restore(call: &Call) -> CommandResult {
     let present = list(call, prefix)?;
     let plan =
         Plan::new(&source.rows, &present, call.is("missing"), |key| key_problem(key).is_none());
+    if let Some(scope) = &source.scope {
+        scope.check(&plan, prefix)?;
+    }
     let digest = plan.digest(&target(call)?);
     let Some(previewed) = call.number("apply") else {
         preview(&plan, source.fixed_point, digest);

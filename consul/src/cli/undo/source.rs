@@ -1,12 +1,13 @@
 //! `-from` and `-before`: where earlier keys come from.
 
 use std::fs::{self, File};
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, IsTerminal as _, Write as _};
 use std::path::Path;
 
 use uwasa_consul_core::storage::history::{Point, Rows, keys_before, rows_of};
 use uwasa_core::time::duration_nanos;
 
+use super::exported::{self, Scope};
 use super::{UndoError, printable};
 use crate::backup::archive;
 use crate::cli::call::Call;
@@ -14,11 +15,13 @@ use crate::cli::warn;
 use crate::clock;
 use crate::storage::Directory;
 
-/// The keys under a prefix in a backup or at a point in the history.
+/// The keys under a prefix in a backup, in an export or at a point in the history.
 pub(in crate::cli) struct Source {
     pub(in crate::cli) rows: Rows,
     /// If `-before` is an age: the index that names the same point at any time.
     pub(super) fixed_point: Option<u64>,
+    /// Only an export has one.
+    pub(super) scope: Option<Scope>,
 }
 
 /// The share of the history that has been read, on standard error if that is a terminal.
@@ -77,15 +80,21 @@ fn point(before: &str) -> Result<Point, UndoError> {
     point.ok_or_else(|| UndoError::Point(before.to_owned()))
 }
 
-/// Reads a backup of either format to its end, and keeps only the keys under the prefix.
-fn read_backup(path: &str, prefix: &[u8]) -> Result<Rows, UndoError> {
-    let (file, mut rows) =
-        (File::open(path).map_err(|error| unreadable(path, error))?, Rows::new());
+/// Reads an export, or a backup of either format, to its end, and keeps only the keys under the prefix.
+fn read_file(path: &str, prefix: &[u8]) -> Result<(Rows, Option<Scope>), UndoError> {
+    /// The first byte of a gzip stream. No text begins with it.
+    const GZIP: u8 = 0x1f;
+    // The file is opened only once, because it may be a pipe, as from `git show`.
+    let mut file = BufReader::new(File::open(path).map_err(|error| unreadable(path, error))?);
+    if file.fill_buf().map_err(|error| unreadable(path, error))?.first() != Some(&GZIP) {
+        return exported::read(path, file, prefix).map(|(rows, scope)| (rows, Some(scope)));
+    }
+    let mut rows = Rows::new();
     let read = archive::read(file, |_, chunk| {
         rows.extend(rows_of(&chunk.store(0), prefix));
         true
     });
-    read.map(|_| rows).map_err(|error| UndoError::Backup { path: path.to_owned(), error })
+    read.map(|_| (rows, None)).map_err(|error| UndoError::Backup { path: path.to_owned(), error })
 }
 
 impl Source {
@@ -105,11 +114,16 @@ impl Source {
                     "This includes changes from index {index} on, which that server has not stored as committed yet. To leave them out, add -before={index}."
                 ));
             }
-            Self { rows: found.rows, fixed_point: age(before).map(|_| found.index + 1) }
+            Self {
+                rows: found.rows,
+                fixed_point: age(before).map(|_| found.index + 1),
+                scope: None,
+            }
         } else if call.has("before") {
             return Err(UndoError::BeforeWithoutHistory);
         } else {
-            Self { rows: read_backup(from, prefix.as_bytes())?, fixed_point: None }
+            let (rows, scope) = read_file(from, prefix.as_bytes())?;
+            Self { rows, fixed_point: None, scope }
         };
         if source.rows.is_empty() {
             warn(&format!(

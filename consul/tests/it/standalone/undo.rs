@@ -283,6 +283,60 @@ fn a_prefix_without_its_slash_is_pointed_out_if_it_covers_other_keys() {
 }
 
 #[test]
+fn an_export_is_restored_however_an_editor_has_saved_it() {
+    let agent = dev(&json!({}));
+    agent.write("/v1/kv/app/%C3%A9?flags=7", "old");
+    agent.write("/v1/kv/app/empty", "");
+    put(&agent, "/v1/txn", &json!([{"KV": {"Verb": "set", "Key": "app/a//b", "Value": "AP8="}}]));
+    let exported = run(&agent, "kv export app/");
+    let windows = format!("\u{feff}{}", exported.replace('\n', "\r\n"));
+    let utf16 = Vec::from_iter(windows.encode_utf16().flat_map(u16::to_le_bytes));
+    for bytes in [exported.as_bytes(), windows.as_bytes(), &utf16] {
+        fs::write(agent.dir.path().join("app.json"), bytes).unwrap();
+        delete(&agent, "/v1/kv/app/?recurse");
+        ["empty", "later"].iter().for_each(|key| agent.write(&format!("/v1/kv/app/{key}"), "new"));
+        let done = restore(&agent, "-from=app.json", "app/");
+        assert_eq!(done, "Restored app/: 2 created, 1 changed, 1 deleted.\n");
+        assert_eq!(run(&agent, "kv export app/"), exported);
+    }
+}
+
+#[test]
+fn an_export_that_is_damaged_or_of_another_prefix_deletes_nothing_silently() {
+    let agent = dev(&json!({}));
+    for key in ["app/colour", "app/db/host", "app/db/port", "other/key"] {
+        agent.write(&format!("/v1/kv/{key}"), "x");
+    }
+    let save = |text: &str| fs::write(agent.dir.path().join("f"), text).unwrap();
+    let (narrow, other) = (run(&agent, "kv export app/db/"), run(&agent, "kv export other/"));
+    for (text, expected) in [
+        ("", "the file is empty"),
+        ("[]\n", "every such key would be deleted"),
+        (&other, "every such key would be deleted"),
+        (narrow.trim_end().trim_end_matches(']'), "as the JSON of kv export"),
+        ("null", "as the JSON of kv export"),
+        (r#"[{"key": "app/a", "valeu": "eA=="}]"#, "Unknown field \"valeu\""),
+        (r#"[{"key": "app/a", "value": "plain text"}]"#, "base 64"),
+        (r#"[{"key": "app/a"}, {"key": "app/a"}]"#, "the key app/a twice"),
+    ] {
+        save(text);
+        let said = refusal(&agent, "kv restore -from=f app/");
+        assert!(said.contains(expected) && !said.contains("-apply"), "{text}: {said}");
+    }
+    save(&narrow);
+    assert_eq!(run(&agent, "kv restore -from=f app/db/"), "There is nothing to restore.\n");
+    let (shown, apply) = preview(&agent, "-from=f", "app/");
+    for said in [shown, run(&agent, &apply)] {
+        assert!(
+            said.contains("holds nothing but app/db/") && said.contains("app/colour"),
+            "{said}"
+        );
+    }
+    save(&run(&agent, "kv export"));
+    assert!(run(&agent, "kv restore -from=f app/").contains("are left out: 1."));
+}
+
+#[test]
 fn a_copy_whose_watermark_is_newer_than_its_wal_is_read_without_that_file() {
     let agent = server();
     agent.write("/v1/kv/app/a", "1");
