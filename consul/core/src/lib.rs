@@ -28,6 +28,7 @@
 )]
 
 pub mod acl;
+pub mod action;
 pub mod agent;
 pub mod api;
 pub mod auto_encrypt;
@@ -51,6 +52,7 @@ mod proxy;
 mod query;
 pub mod raft;
 pub mod replica;
+pub mod request_log;
 pub mod rpc;
 pub mod server;
 pub mod storage;

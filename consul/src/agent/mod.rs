@@ -12,16 +12,18 @@ mod report_order;
 pub(crate) mod tokens;
 pub(crate) mod wan;
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::{Notify, RwLock, mpsc};
 use uwasa_agent::agent::AgentError;
 use uwasa_agent::log::Log;
 use uwasa_agent::metrics::Telemetry;
 use uwasa_agent::task;
+use uwasa_consul_core::action::Action;
 use uwasa_consul_core::agent::Input;
 use uwasa_consul_core::http::{LocalCall, RequestContext, Response};
 use uwasa_consul_core::local::{Caller, EditError, Local};
+use uwasa_consul_core::request_log::{Refusals, Registrations};
 use uwasa_core::time::Instant;
 
 use crate::config::Config;
@@ -50,6 +52,9 @@ pub(crate) struct RunningAgent {
     pub(crate) log: Log,
     /// The log file, if one is configured.
     pub(crate) log_file: Option<logging::Handle>,
+    /// What the log needs to leave out repeated requests.
+    pub(crate) registrations: Mutex<Registrations>,
+    pub(crate) refusals: Mutex<Refusals>,
     pub(crate) telemetry: Telemetry,
     /// `None`: there is no data directory.
     pub(crate) persistence: Option<Persistence>,
@@ -77,10 +82,18 @@ impl RunningAgent {
 
     /// Answers a request about the services and checks of this agent. A registration, a deregistration or a change of
     /// maintenance takes effect once it is on disk; a TTL report takes effect at once. The response waits for the catalog.
-    pub(crate) async fn answer_local(&self, caller: Caller, call: LocalCall) -> Response {
+    /// `log` gets what the request has changed.
+    pub(crate) async fn answer_local(
+        &self,
+        caller: Caller,
+        call: LocalCall,
+        log: impl Fn(Action),
+    ) -> Response {
         let call = |local: &mut Local, now| local.as_caller(caller, |local| call(local, now));
         let Some(persistence) = &self.persistence else {
-            let (response, push) = self.driver.edit_local(call);
+            let ((response, action), push) =
+                self.driver.edit_local(|local, now| (call(local, now), local.take_action()));
+            action.into_iter().for_each(log);
             push.ended().await;
             return response;
         };
@@ -91,7 +104,10 @@ impl RunningAgent {
         });
         if let Some(edit) = edit {
             match persistence.commit(edit).await {
-                Ok(push) => push.ended().await,
+                Ok((push, action)) => {
+                    action.into_iter().for_each(log);
+                    push.ended().await;
+                }
                 Err(persist::Error::Edit(EditError::Denied(denied))) => return denied.into(),
                 Err(error) => return Response::text(500, error.to_string()),
             }
@@ -100,6 +116,22 @@ impl RunningAgent {
         }
         push.ended().await;
         response
+    }
+
+    pub(crate) fn registrations(&self) -> MutexGuard<'_, Registrations> {
+        self.registrations.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn refusals(&self) -> MutexGuard<'_, Refusals> {
+        self.refusals.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Logs the number of the refusals that have got no line of their own.
+    pub(crate) fn sum_up_refusals(&self) {
+        let lines = self.refusals().sum_up();
+        for (line, sender) in lines {
+            line.log(&sender);
+        }
     }
 
     /// Waits, for a limited time, until the local state is on disk.

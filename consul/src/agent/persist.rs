@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use uwasa_agent::task;
+use uwasa_consul_core::action::Action;
 use uwasa_consul_core::local::{Edit, EditError, Item, Record};
 
 use super::RunningAgent;
@@ -35,7 +36,9 @@ pub(super) enum Error {
     ShuttingDown,
 }
 
-type Request = (Edit, oneshot::Sender<Result<Push, Error>>);
+/// An edit that was made: its way to the catalog, and its line for the log.
+type Made = (Push, Option<Action>);
+type Request = (Edit, oneshot::Sender<Result<Made, Error>>);
 
 /// The handle to the [`Writer`].
 pub(crate) struct Persistence {
@@ -60,7 +63,7 @@ impl Persistence {
     }
 
     /// Saves an edit and then makes it.
-    pub(super) async fn commit(&self, edit: Edit) -> Result<Push, Error> {
+    pub(super) async fn commit(&self, edit: Edit) -> Result<Made, Error> {
         let (reply, outcome) = oneshot::channel();
         self.edits.send((edit, reply)).await.map_err(|_| Error::ShuttingDown)?;
         outcome.await.unwrap_or(Err(Error::ShuttingDown))
@@ -122,7 +125,7 @@ impl Writer {
         let _ = reply.send(self.commit(agent, edit).await);
     }
 
-    async fn commit(&self, agent: &RunningAgent, edit: Edit) -> Result<Push, Error> {
+    async fn commit(&self, agent: &RunningAgent, edit: Edit) -> Result<Made, Error> {
         let records = agent.with_local(|local, now| local.preview(&edit, now, wall()))?;
         let items: Vec<Item> = records.iter().map(|(item, _)| item.clone()).collect();
         if let Err(error) = self.write(records).await {
@@ -132,8 +135,10 @@ impl Writer {
                 .with_local(|local, _| items.into_iter().for_each(|item| local.mark_unsaved(item)));
             return Err(error);
         }
-        let (done, push) = agent.driver.edit_local(|local, now| local.commit(edit, &items, now));
-        Ok(done.map(|()| push)?)
+        let (done, push) = agent
+            .driver
+            .edit_local(|local, now| local.commit(edit, &items, now).map(|()| local.take_action()));
+        Ok((push, done?))
     }
 
     /// Brings the files of items in line with the state as it is when their turn comes. `warns`: a failure is news.

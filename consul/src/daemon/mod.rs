@@ -109,11 +109,9 @@ async fn run_agent(
     let identity = identity(&config)?;
     let tls = Tls::new(tls::Settings::read(&config)?);
     let (local, kept) = definitions::restore(&config)?;
-    let files = (!config.data_dir.is_empty())
-        .then(|| Arc::new(Directory::new(Path::new(&config.data_dir))) as Arc<dyn Files>);
     let tokens = Tokens::open(&config)?;
     let settings = settings(&config, &identity, &tokens);
-    let (driver, effects) = Driver::open(settings, local, files, tls.clone())?;
+    let (driver, effects) = Driver::open(settings, local, files(&config), tls.clone())?;
     driver.with(|agent, _| agent.set_rate_limits(config.limits.rates()));
     let (persistence, writer) = kept.map(Persistence::new).unzip();
     let mut signals = Signals::install().map_err(DaemonError::Signals)?;
@@ -131,6 +129,8 @@ async fn run_agent(
         events: Events::default(),
         log: output.log.clone(),
         log_file: output.file,
+        registrations: Default::default(),
+        refusals: Default::default(),
         telemetry,
         persistence,
         join_error: None.into(),
@@ -165,6 +165,12 @@ async fn run_agent(
         error = join_and_serve(&agent, words, changes, followed, hangup, asked) => return Err(error),
     };
     shut_down(&agent, &http, graceful).await
+}
+
+/// The data directory, if there is one.
+fn files(config: &Config) -> Option<Arc<dyn Files>> {
+    (!config.data_dir.is_empty())
+        .then(|| Arc::new(Directory::new(Path::new(&config.data_dir))) as Arc<dyn Files>)
 }
 
 /// Tells the agent of the members that exist before it serves requests: those of both pools, and a single server itself.
@@ -271,6 +277,7 @@ async fn shut_down(
     }
     http.set();
     let _ = tokio::time::timeout(LAST_RESPONSE_TIMEOUT, agent.exit.write()).await;
+    agent.sum_up_refusals();
     for pool in agent.gossip.wan().iter().chain([&agent.gossip.lan]) {
         pool.shut_down().await;
     }

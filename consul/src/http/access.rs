@@ -1,7 +1,7 @@
 //! Access control of the HTTP API: blocked endpoints, allowed networks, the write token and the pages of other sites.
 
 use std::borrow::Cow;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use subtle::ConstantTimeEq as _;
 use uwasa_consul_core::acl::{Denied, Secret};
@@ -19,12 +19,18 @@ const FETCH_SITE: &str = "sec-fetch-site";
 #[derive(Clone, Copy)]
 pub(super) struct Caller {
     pub(super) ip: IpAddr,
+    /// 0 for a Unix socket.
+    pub(super) port: u16,
     pub(super) by_tls: bool,
     /// The listener is bound to a loopback address, so its operator expects that only this host can read from it.
     pub(super) on_loopback: bool,
 }
 
 impl Caller {
+    pub(super) fn address(self) -> SocketAddr {
+        SocketAddr::new(self.ip, self.port)
+    }
+
     /// The client's address for `Near: _ip`: the first one in `X-Forwarded-For`, else the peer's.
     pub(super) fn source_ip(self, forwarded_for: Option<&str>) -> IpAddr {
         let first = forwarded_for.and_then(|list| list.split(',').next()?.trim().parse().ok());
@@ -50,7 +56,7 @@ fn networks(agent: &RunningAgent) -> &[String] {
 /// The 403 response for a request that is not allowed.
 pub(super) fn refusal<'a>(
     agent: &RunningAgent,
-    Caller { ip: peer, by_tls, on_loopback }: Caller,
+    Caller { ip: peer, by_tls, on_loopback, .. }: Caller,
     (method, wanted): (&str, &str),
     header: impl Fn(&str) -> Option<&'a str>,
 ) -> Option<Response> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use uwasa_consul_core::acl::Secret;
+use uwasa_consul_core::action::{Action, Sender, accessor_of};
 use uwasa_consul_core::agent::{CachePolicy, ClusterError};
 use uwasa_consul_core::api::{self, Format, Operation};
 use uwasa_consul_core::egress::Refusal;
@@ -10,16 +11,16 @@ use uwasa_consul_core::http::{self, LocalCall, Parsed, Response};
 use uwasa_consul_core::local::Caller;
 use uwasa_consul_core::rpc::{RpcRequest, RpcResponse};
 
-use super::{Reply, endpoints, metrics};
+use super::{Reply, access, endpoints, metrics};
 use crate::agent::RunningAgent;
 use crate::egress::{Recipient, take_turn};
 
-/// Answers a request of an HTTP client. `target` is its path and query.
+/// Answers a request of an HTTP client. `target` is its path and query. The agent's own requests have no `peer`.
 pub(super) async fn answer(
     agent: &RunningAgent,
     parsed: Parsed,
     target: &str,
-    token: &Secret,
+    (token, peer): (&Secret, Option<&access::Caller>),
     cache_control: &str,
     recipient: &Recipient,
 ) -> Reply {
@@ -34,7 +35,7 @@ pub(super) async fn answer(
             ask_servers(agent, (request, policy), token, recipient).await.into()
         }
         // Boxed to keep this future small: thousands of blocking queries may hold one.
-        Parsed::Local(call) => Box::pin(answer_local(agent, call, token)).await.into(),
+        Parsed::Local(call) => Box::pin(answer_local(agent, call, token, peer)).await.into(),
         Parsed::Agent { request, pretty } => {
             Box::pin(endpoints::run(agent, request, token, pretty)).await
         }
@@ -65,11 +66,20 @@ async fn ask_servers(
     }
 }
 
-async fn answer_local(agent: &RunningAgent, call: LocalCall, token: &Secret) -> Response {
-    match agent.driver.identify(token).await {
-        Ok(authorizer) => agent.answer_local(Caller::new(authorizer, token.clone()), call).await,
-        Err(error) => api::Reply::from(&error).into(),
-    }
+async fn answer_local(
+    agent: &RunningAgent,
+    call: LocalCall,
+    token: &Secret,
+    peer: Option<&access::Caller>,
+) -> Response {
+    let authorizer = match agent.driver.identify(token).await {
+        Ok(authorizer) => authorizer,
+        Err(error) => return api::Reply::from(&error).into(),
+    };
+    let sender =
+        peer.map(|it| Sender { address: it.address(), accessor: accessor_of(&authorizer) });
+    let log = |action: Action| sender.iter().for_each(|sender| action.log(sender));
+    agent.answer_local(Caller::new(authorizer, token.clone()), call, log).await
 }
 
 /// Answers a quick read on a server from its published state, without the lock of the agent.

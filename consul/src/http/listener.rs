@@ -136,8 +136,8 @@ async fn accept(
         }
         Socket::Unix(_) => false,
     };
-    let admit = |stream: Box<dyn Stream>, ip| {
-        admit(agent, limits, server, stream, Caller { ip, by_tls, on_loopback })
+    let admit = |stream: Box<dyn Stream>, ip, port| {
+        admit(agent, limits, server, stream, Caller { ip, port, by_tls, on_loopback })
     };
     loop {
         limits.settle().await;
@@ -146,10 +146,10 @@ async fn accept(
                 // Nagle's algorithm would delay small responses.
                 let _ = stream.set_nodelay(true);
                 limit_unsent(&stream);
-                admit(Box::new(stream), peer.ip().to_canonical());
+                admit(Box::new(stream), peer.ip().to_canonical(), peer.port());
             }),
             Socket::Unix(socket) => socket.accept().await.map(|(stream, _)| {
-                admit(Box::new(stream), Ipv4Addr::LOCALHOST.into());
+                admit(Box::new(stream), Ipv4Addr::LOCALHOST.into(), 0);
             }),
         };
         if let Err(error) = accepted {

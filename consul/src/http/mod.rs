@@ -19,6 +19,7 @@ mod monitor;
 mod plain;
 mod stop;
 mod timers;
+mod trail;
 mod ui;
 mod upload;
 
@@ -52,6 +53,7 @@ use hangup::{Hold, Holds};
 use head::Head;
 pub(crate) use listener::{listen, serve};
 pub(crate) use stop::Stop;
+use trail::Trail;
 
 /// The timeout for request headers, and for an idle connection. It is long because not all clients check that a pooled
 /// connection is still open before they write.
@@ -264,6 +266,21 @@ async fn answer(
     answer
 }
 
+/// The response to a request that the agent's access control does not admit.
+async fn refuse_head(
+    agent: &RunningAgent,
+    head: &Head<'_>,
+    caller: Caller,
+    presented: &Presented,
+) -> Option<Response> {
+    let (method, text) = (head.method.as_str(), |it: &str| head.header(it));
+    let refusal = access::refusal(agent, caller, (method, head.target), text);
+    match refusal.or_else(|| http::foreign_tenancy(text)) {
+        None => presented.refusal(agent, method).await,
+        refusal => refusal,
+    }
+}
+
 /// The path of every request, whatever its protocol.
 async fn respond(
     agent: &Arc<RunningAgent>,
@@ -274,34 +291,31 @@ async fn respond(
 ) -> Outcome {
     let (method, target, text) = (head.method.as_str(), head.target, |it: &str| head.header(it));
     let compress = text("accept-encoding").is_some_and(headers::accepts_gzip);
-    // Before the body: a refused request costs no memory.
-    if let Some(refusal) = access::refusal(agent, caller, (method, target), text)
-        .or_else(|| http::foreign_tenancy(text))
-    {
-        return Outcome::refusal(refusal, compress);
-    }
     let presented = Presented::of(agent, target, text);
-    if let Some(refusal) = presented.refusal(agent, method).await {
-        return Outcome::refusal(refusal, compress);
-    }
     let token = &presented.token;
+    let trail = Trail { agent, head, caller: &caller, token };
+    // Before the body: a refused request costs no memory.
+    if let Some(refusal) = refuse_head(agent, head, caller, &presented).await {
+        return trail.turn_away(refusal, compress);
+    }
     if let Some(file) = ui::respond(&agent.config, method, target) {
         let mut reply = file.into();
+        trail.end(None, &reply, || Duration::ZERO);
         prepare(&mut reply, compress, holds).await;
         return Outcome { reply, is_admitted: true, is_last: false };
     }
-    let began;
+    let (began, begun);
     let mut is_last = false;
     // Restores and bodies are boxed to keep this future small: hyper moves it for every request.
     let mut reply = if let Some(datacenter) = restores_in(agent, method, target)
         && let Some(body) = body.take()
     {
-        began = Instant::now();
+        (began, begun) = (Instant::now(), trail.begin_restore(&datacenter));
         Box::pin(restore(agent, datacenter, body, token, holds)).await.into()
     } else {
         let body = match whole_body(agent, body, &holds.activity).await {
             Ok(body) => body,
-            Err(refusal) => return Outcome::refusal(refusal, compress),
+            Err(refusal) => return trail.turn_away(refusal, compress),
         };
         holds.activity.set_busy();
         began = Instant::now();
@@ -315,10 +329,10 @@ async fn respond(
             None => metrics::negotiate(parse(), text),
         };
         is_last = matches!(parsed, Parsed::Agent { request: AgentRequest::Leave, .. });
-        let (cache_control, recipient) =
-            (text("cache-control").unwrap_or_default(), &holds.recipient);
+        begun = trail.begin(&parsed);
+        let (cache, sender) = (text("cache-control").unwrap_or_default(), (token, Some(&caller)));
         let dispatch =
-            |it| dispatch::answer(agent, it, raw.target, token, cache_control, recipient);
+            |it| dispatch::answer(agent, it, raw.target, sender, cache, &holds.recipient);
         if is_blocking(&parsed) {
             tokio::select! {
                 biased;
@@ -331,6 +345,7 @@ async fn respond(
         }
     };
     presented.explain(agent, &mut reply);
+    trail.end(begun, &reply, || began.elapsed());
     prepare(&mut reply, compress, holds).await;
     metrics::record_request(head.method, target, &reply, began.elapsed());
     Outcome { reply, is_admitted: true, is_last }
@@ -347,7 +362,9 @@ pub(crate) async fn ask(
     let request = Request { method, target, body };
     let parsed = http::parse(&request, &agent.context, None, &mut rng::id);
     let response =
-        dispatch::answer(agent, parsed, target, token, "", &own_recipient(agent)).await.whole();
+        dispatch::answer(agent, parsed, target, (token, None), "", &own_recipient(agent))
+            .await
+            .whole();
     let index = response.headers.iter().find(|(name, _)| *name == "X-Consul-Index");
     let index = index.and_then(|(_, index)| index.parse().ok());
     Fetched {

@@ -10,6 +10,7 @@ use super::record::Record;
 use super::spec::{CheckSpec, ServiceSpec};
 use super::{Item, Local, Source, maintenance_id};
 use crate::acl::{Authorizer, Denied, Secret};
+use crate::action::Action;
 use crate::entry::CRITICAL;
 
 #[derive(Clone, Debug)]
@@ -28,6 +29,32 @@ pub(crate) enum Operation {
         reason: Option<String>,
         token: Secret,
     },
+}
+
+impl Operation {
+    /// Its line in the log of the agent of `node`.
+    fn action(&self, node: &str) -> Action {
+        match self {
+            Self::RegisterService { spec, .. } => {
+                Action::new("service registered", &spec.service.id).with("name", &spec.service.name)
+            }
+            Self::DeregisterService(id) => Action::new("service deregistered", id),
+            Self::RegisterCheck(CheckSpec { definition: it, .. }) => {
+                Action::new("check registered", &it.id).with("service", &it.service_id)
+            }
+            Self::DeregisterCheck(id) => Action::new("check deregistered", id),
+            Self::Maintenance { service, reason, .. } => {
+                let name = match (service, reason) {
+                    (Some(_), Some(_)) => "service maintenance enabled",
+                    (Some(_), None) => "service maintenance disabled",
+                    (None, Some(_)) => "node maintenance enabled",
+                    (None, None) => "node maintenance disabled",
+                };
+                Action::new(name, service.as_deref().unwrap_or(node))
+                    .with("reason", reason.as_deref().unwrap_or_default())
+            }
+        }
+    }
 }
 
 /// A staged change of services or checks. It is judged again when its turn comes.
@@ -59,6 +86,11 @@ impl Local {
         let result = call(self);
         self.is_staging = false;
         (result, self.staged.take())
+    }
+
+    /// Takes the log line for the request that was just applied. A request that has changed nothing has none.
+    pub fn take_action(&mut self) -> Option<Action> {
+        self.action.take()
     }
 
     /// Applies a request's change, or stages it.
@@ -166,6 +198,7 @@ impl Local {
 
     pub(crate) fn apply(&mut self, operation: Operation, now: Instant) -> Result<(), EditError> {
         self.validate(&operation)?;
+        let (action, changes) = (operation.action(&self.node), self.changes);
         match operation {
             Operation::RegisterService { spec, replace } => {
                 self.put_service_with_checks(spec, Source::Request, replace, now);
@@ -185,6 +218,7 @@ impl Local {
                 }
             }
         }
+        self.action = (self.changes != changes).then_some(action);
         self.follow(None, now);
         Ok(())
     }

@@ -27,6 +27,7 @@ use uwasa_core::rng::Rng;
 use uwasa_core::time::Instant;
 
 use crate::acl::{Authorizer, Secret};
+use crate::action::Action;
 pub use crate::entry::check_meta;
 use crate::entry::{Check, Service};
 pub(crate) use alias::{AliasRead, Reader};
@@ -94,6 +95,10 @@ pub struct Local {
     pub(crate) omits_timings: bool,
     is_staging: bool,
     staged: Option<Edit>,
+    /// Counts the changes of services and checks.
+    changes: u64,
+    /// What the last request that was applied has changed, if anything.
+    action: Option<Action>,
     /// The caller of the request that is being handled.
     caller: Caller,
     /// With ACLs: the items whose removal is not synced yet, with their tokens.
@@ -129,6 +134,8 @@ impl Local {
             omits_timings: false,
             is_staging: false,
             staged: None,
+            changes: 0,
+            action: None,
             caller: Caller::default(),
             removed: None,
             alias_rights: BTreeMap::new(),
@@ -225,6 +232,7 @@ impl Local {
     }
 
     fn changed(&mut self, item: Item) {
+        self.changes += 1;
         if let Item::Service(id) = &item {
             self.revision.services += 1;
             self.checks.mark_dirty(id);

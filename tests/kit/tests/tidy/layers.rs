@@ -17,8 +17,8 @@ const ORDERS: [(&str, &str); 6] = [
     ),
     (
         "uwasa_consul_core",
-        "invariant mutant unpack fields footprint proxy json syntax acl filter jwt entry doctor store login memo query raft replica storage \
-         local api egress http lock dns rpc server auto_encrypt agent",
+        "invariant mutant unpack fields footprint proxy json syntax acl action filter jwt entry doctor store login memo query raft replica storage \
+         local api egress http request_log lock dns rpc server auto_encrypt agent",
     ),
     (
         "uwasa_consul",

@@ -6,6 +6,7 @@ mod issuer;
 mod lifecycle;
 mod logins;
 mod newer;
+mod request_log;
 mod tokens;
 mod walk;
 
