@@ -82,18 +82,18 @@ impl RunningAgent {
 
     /// Answers a request about the services and checks of this agent. A registration, a deregistration or a change of
     /// maintenance takes effect once it is on disk; a TTL report takes effect at once. The response waits for the catalog.
-    /// `log` gets what the request has changed.
+    /// `log` is told of a change before that wait.
     pub(crate) async fn answer_local(
         &self,
         caller: Caller,
         call: LocalCall,
-        log: impl Fn(Action),
+        log: impl FnOnce(Option<Action>),
     ) -> Response {
         let call = |local: &mut Local, now| local.as_caller(caller, |local| call(local, now));
         let Some(persistence) = &self.persistence else {
             let ((response, action), push) =
                 self.driver.edit_local(|local, now| (call(local, now), local.take_action()));
-            action.into_iter().for_each(log);
+            log(action);
             push.ended().await;
             return response;
         };
@@ -105,7 +105,7 @@ impl RunningAgent {
         if let Some(edit) = edit {
             match persistence.commit(edit).await {
                 Ok((push, action)) => {
-                    action.into_iter().for_each(log);
+                    log(action);
                     push.ended().await;
                 }
                 Err(persist::Error::Edit(EditError::Denied(denied))) => return denied.into(),

@@ -78,7 +78,11 @@ async fn answer_local(
     };
     let sender =
         peer.map(|it| Sender { address: it.address(), accessor: accessor_of(&authorizer) });
-    let log = |action: Action| sender.iter().for_each(|sender| action.log(sender));
+    let log = |action: Option<Action>| {
+        if let Some((action, sender)) = action.zip(sender) {
+            action.log(&sender);
+        }
+    };
     agent.answer_local(Caller::new(authorizer, token.clone()), call, log).await
 }
 

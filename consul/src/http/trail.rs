@@ -79,7 +79,9 @@ impl Trail<'_> {
         };
         let visit = self.visit(status, time());
         self.write(lookup, move |agent, sender| {
-            actions.iter().flatten().for_each(|action| action.log(sender));
+            for action in actions.iter().flatten() {
+                action.log(sender);
+            }
             log_request(agent, sender, refusal, visit);
         });
     }
@@ -150,14 +152,18 @@ fn log_request(
     refusal: Option<Refusal>,
     visit: Option<Visit>,
 ) {
-    visit.iter().for_each(|visit| visit.log(sender));
+    if let Some(visit) = visit {
+        visit.log(sender);
+    }
     let Some(refusal) = refusal else { return };
     let now = agent.driver.now();
     let (ends, line) = {
         let mut refusals = agent.refusals();
         (refusals.begin(now), refusals.note(refusal, sender))
     };
-    line.iter().for_each(|line| line.log(sender));
+    if let Some(line) = line {
+        line.log(sender);
+    }
     if let Some(ends) = ends {
         let agent = Arc::clone(agent);
         task::spawn(async move {
