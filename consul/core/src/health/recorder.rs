@@ -26,6 +26,8 @@ pub(crate) struct Update<'a> {
     pub(crate) leads: bool,
     /// The server has applied what the leader of this term had committed a moment ago.
     pub(crate) is_current: bool,
+    /// That held before this update too, so its entries are new.
+    pub(crate) was_current: bool,
 }
 
 #[derive(Default)]
@@ -79,7 +81,7 @@ impl Recorder {
         let measured = update.wall.saturating_sub(update.after.at());
         let offset = match self.clock {
             // A server that catches up applies old entries, so its earlier measurement is the better one.
-            Some((term, known)) if term == update.term && !update.is_current => known.min(measured),
+            Some((term, known)) if term == update.term && !update.was_current => known.min(measured),
             _ => measured,
         };
         self.clock = Some((update.term, offset));

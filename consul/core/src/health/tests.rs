@@ -26,6 +26,7 @@ struct Server {
     lost: u64,
     term: u64,
     is_behind: bool,
+    was_cut_off: bool,
 }
 
 impl Server {
@@ -45,6 +46,7 @@ impl Server {
             term: self.term,
             leads: false,
             is_current: !self.is_behind,
+            was_current: !self.is_behind && !std::mem::take(&mut self.was_cut_off),
         });
         self.published = self.store.clone();
     }
@@ -259,9 +261,9 @@ fn times_are_right_after_a_lag_and_after_a_time_without_a_leader() {
         server.wall = second * SECOND;
         server.apply(instance("a", "web", status, "x"));
     }
-    (server.wall, server.is_behind) = (300 * SECOND, true);
+    (server.wall, server.was_cut_off) = (300 * SECOND, true);
     server.publish();
-    (server.lost, server.term) = (385 * SECOND, 1);
+    (server.lost, server.term, server.was_cut_off) = (384 * SECOND, 1, true);
     server.commit(400, instance("a", "web", "critical", "y"));
     assert_eq!(
         server.outages("web"),

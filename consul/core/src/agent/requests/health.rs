@@ -25,6 +25,7 @@ impl HealthHistory {
             term: view.raft.term,
             leads: view.status.leads,
             is_current: is_current(view, shared.now),
+            was_current: is_current(before, shared.now),
         });
     }
 
