@@ -57,14 +57,14 @@ export async function describeToken(signal) {
   if (!signal.aborted) keepAclToken(secret, token);
 }
 
-export const signInButton = () => h("button", { type: "button", onclick: () => perform(signIn) }, "Sign in");
+export const signInButton = () => h("button", { type: "button", onclick: () => perform(signIn, "account") }, "Sign in");
 
 export function account() {
   if (!isSignedIn()) return HAS_ACLS && signInButton();
   const { AccessorID } = identity();
   const title = `${tokenName()}${AccessorID ? ` (AccessorID ${AccessorID})` : ""}. Click to enter another token.`;
   return [
-    h("button", { type: "button", id: "token-name", title, onclick: () => perform(signIn) }, "Token: ", h("bdi", {}, tokenName())),
+    h("button", { type: "button", id: "token-name", title, onclick: () => perform(signIn, "account") }, "Token: ", h("bdi", {}, tokenName())),
     h("button", { type: "button", key: "out", onclick: signOut }, "Sign out"),
   ];
 }

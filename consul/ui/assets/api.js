@@ -11,10 +11,12 @@ export class ApiError extends Error {
   /**
    * @param {number} status
    * @param {string} text
+   * @param {boolean} [isFromProxy] A proxy has answered in the agent's place. Its text is a web page, and is not shown.
    */
-  constructor(status, text) {
-    super(text.trim() || `HTTP ${status}`);
+  constructor(status, text, isFromProxy = false) {
+    super(isFromProxy ? `A proxy answered with HTTP ${status}.` : text.trim() || `HTTP ${status}`);
     this.status = status;
+    this.isFromProxy = isFromProxy;
   }
 }
 
@@ -43,7 +45,9 @@ export async function request(method, path, params, { body, signal, token, accep
   // The agent redirects paths that it would clean, which could lead a write to another endpoint.
   const response = await fetch(url, { method, body, signal, headers, redirect: "error", cache: "no-store" });
   if (response.ok || response.status === accept) return response;
-  const error = new ApiError(response.status, await response.text());
+  const text = await response.text();
+  const isHtml = response.headers.get("Content-Type")?.startsWith("text/html") || /^\s*<(!doctype|html)/i.test(text);
+  const error = new ApiError(response.status, text, isHtml || [502, 504].includes(response.status));
   if (isUnknownToken(error) && /^acl\/(token|policy)\/(?!self$)/.test(path)) {
     // The API gives this answer also for an object that does not exist. The next request throws if the caller's token is to blame.
     await request("GET", "acl/explain", { dc: params.dc, resource: "acl", access: "read", stale: "1" }, { signal, token });

@@ -62,6 +62,6 @@ async function change(target, enable) {
 export function maintenanceButton(target, checks) {
   const isOn = checks.some(check => check.ID === checkId(target));
   const text = isOn ? "End maintenance" : "Start maintenance";
-  const onclick = () => perform(() => change(target, !isOn));
+  const onclick = () => perform(() => change(target, !isOn), JSON.stringify([target.node, target.serviceId]));
   return h("button", { type: "button", onclick, "aria-label": `${text} of ${target.serviceId ?? target.node}` }, text);
 }

@@ -59,8 +59,8 @@ export function notice() {
     state.notice = null;
     redraw();
   };
-  const tone = state.notice ? (state.notice.isError ? "bad" : "good") : state.isWriting && "quiet";
+  const tone = state.notice ? (state.notice.isError ? "bad" : "good") : state.pendingWrites > 0 && "quiet";
   return h("div", { id: "notice", class: tone && `shown ${tone}` },
-    h("span", { role: "status" }, state.notice?.text ?? (state.isWriting && "Sending the change…")),
+    h("span", { role: "status" }, state.notice?.text ?? (state.pendingWrites > 0 && "Sending the change…")),
     state.notice && h("button", { type: "button", onclick }, "Dismiss"));
 }

@@ -19,8 +19,8 @@ export const state = {
   currentAt: 0,
   /** @type {{text: string, isError: boolean} | null} The result of the last action. */
   notice: null,
-  /** Whether a change has been sent, and is not answered yet. */
-  isWriting: false,
+  /** How many changes have been sent, and are not answered yet. */
+  pendingWrites: 0,
   /** @type {{isFiltered: boolean, missing: import("./types.js").Right[]} | null} Set if ACLs may hide rows of the view. */
   hiding: null,
 };

@@ -3,20 +3,22 @@
 import { ApiError, explain, request } from "./api.js";
 import { aclToken, isSignedIn, keepWriteToken, writeToken } from "./credentials.js";
 import { ask } from "./dialog.js";
+import { addressOf } from "./route.js";
 import { notify, redraw, state } from "./state.js";
 
 const TIMEOUT_MS = 15_000;
 
-let isBusy = false;
+/** @type {Set<string>} The subjects of the actions that are under way. */
+const busy = new Set();
 
 /** @param {Promise<Response>} response */
 async function showingProgress(response) {
-  state.isWriting = true;
+  state.pendingWrites += 1;
   redraw();
   try {
     return await response;
   } finally {
-    state.isWriting = false;
+    state.pendingWrites -= 1;
     redraw();
   }
 }
@@ -34,6 +36,8 @@ export async function write(method, path, params, options = {}) {
     return await showingProgress(request(method, path, params, { ...options, token, signal: AbortSignal.timeout(TIMEOUT_MS) }));
   } catch (error) {
     if (!(error instanceof ApiError)) throw new Error("The agent did not answer. The change may or may not have been made.", { cause: error });
+    // The proxy may have passed the request on before it gave up.
+    if (error.isFromProxy && error.status >= 500) throw new Error(`${error.message} The change may or may not have been made.`, { cause: error });
     if (error.status !== 403 || !error.message.includes("write_token") || isSignedIn()) throw error;
     const text = "Changes through this agent need its write token. It is kept until you close this tab.";
     const token = await ask({ title: "Write token", text, field: "Token", secret: true, confirm: "Continue" });
@@ -55,25 +59,39 @@ export async function readBeforeWrite(path, params) {
     return await (await showingProgress(request("GET", path, params, { signal: AbortSignal.timeout(TIMEOUT_MS) }))).json();
   } catch (error) {
     if (!(error instanceof ApiError)) throw new Error("The agent did not answer. Nothing was saved.", { cause: error });
+    if (error.isFromProxy) throw new Error(`${error.message} Nothing was saved.`, { cause: error });
     if (error.status === 404) return null;
     throw error;
   }
 }
 
 /**
- * Runs one action at a time, and shows the text that it returns or its error.
- * @param {() => Promise<string | undefined>} action
+ * Shows the result of an action. An action that has ended meanwhile keeps its text, so that a success never hides an error.
+ * @param {string} text
+ * @param {boolean} isError
  */
-export async function perform(action) {
-  if (isBusy) return;
-  [isBusy, state.notice] = [true, null];
+function report(text, isError) {
+  const earlier = state.notice;
+  notify(earlier ? `${earlier.text} · ${text}` : text, isError || earlier?.isError);
+}
+
+/**
+ * Runs an action, and shows the text that it returns or its error. A second action on the same subject, such as that of a double
+ * click, is dropped while the first is under way.
+ * @param {() => Promise<string | undefined>} action
+ * @param {string} [subject] What the action changes; by default the object of the view.
+ */
+export async function perform(action, subject = addressOf(state.route)) {
+  if (busy.has(subject)) return;
+  busy.add(subject);
+  state.notice = null;
   redraw();
   try {
     const text = await action();
-    if (text) notify(text);
+    if (text) report(text, false);
   } catch (error) {
-    notify(explain(error), true);
+    report(explain(error), true);
   } finally {
-    isBusy = false;
+    busy.delete(subject);
   }
 }

@@ -141,7 +141,6 @@ fn any_key_name_works_and_reaches_no_other_endpoint() {
         "../agent/leave",
         "x/../y",
         "x//y",
-        "/x",
         ".",
         "%2e%2e/c?d#e\\..",
         "a+b c&d=%",
@@ -181,4 +180,49 @@ fn a_folder_without_its_slash_does_not_cover_its_neighbors() {
     page.click("Delete folder");
     page.answer("under app/", "Delete 1 key");
     page.lists(&["app-prod/", "apple"]);
+}
+
+#[test]
+fn a_new_key_loses_its_leading_slash() {
+    let agent = dev(&json!({}));
+    let Some(page) = Page::open(&agent) else { return };
+    create(&page, "/lead", "1");
+    page.sees("Created lead");
+    page.go("new-key", &json!({"key": "config/"}));
+    page.fill("[name=name]", "/");
+    page.click("Create");
+    page.sees("The key needs a name");
+    page.fill("[name=name]", "/db");
+    page.click("Create");
+    page.sees("Created config/db");
+    assert_eq!(agent.get("/v1/kv/?keys"), json!(["config/db", "lead"]));
+    create(&page, "x//y", "1");
+    page.sees("consul kv get cannot read the key");
+}
+
+#[test]
+fn a_slow_write_holds_up_no_other_and_a_proxy_leaves_the_result_open() {
+    let agent = dev(&json!({}));
+    store(&agent, "a", b"1");
+    store(&agent, "b", b"1");
+    let Some(page) = Page::open(&agent) else { return };
+    page.go("key", &json!({"key": "a"}));
+    page.fill("[name=value]", "2");
+    page.during_write("Save", || {
+        page.go("key", &json!({"key": "b"}));
+        page.fill("[name=value]", "3");
+        save(&page, "b");
+    });
+    page.sees("Saved a");
+    assert_eq!(stored(&agent, "b"), b"3");
+
+    page.eval(
+        "void (fetch = (direct => async (url, options) => options.method == 'PUT'
+            ? new Response('<html><h1>Gateway Time-out</h1></html>', {status: 504})
+            : direct(url, options))(fetch))",
+    );
+    page.fill("[name=value]", "4");
+    page.click("Save");
+    page.sees("A proxy answered with HTTP 504. The change may or may not have been made.");
+    page.misses("Gateway");
 }

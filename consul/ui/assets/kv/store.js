@@ -17,7 +17,13 @@ function pathOf(key) {
 }
 
 /**
- * Resolves to false if its check-and-set fails.
+ * Whether `consul kv get` and GET /v1/kv/ can reach a key.
+ * @param {string} key
+ */
+export const hasPath = key => pathOf(key) !== undefined;
+
+/**
+ * Resolves to false if its check-and-set fails, and throws if it fails for another reason. The agent answers both with 409.
  * @param {string} dc
  * @param {Record<string, string>} texts
  * @param {Record<string, string>} numbers Digits, which JSON.stringify would round.
@@ -25,7 +31,11 @@ function pathOf(key) {
 async function transact(dc, texts, numbers = {}) {
   const fields = Object.entries(numbers).map(([name, digits]) => `,"${name}":${digits}`).join("");
   const body = `[{"KV":${JSON.stringify(texts).slice(0, -1)}${fields}}}]`;
-  return (await write("PUT", "txn", { dc }, { body, accept: 409 })).ok;
+  const response = await write("PUT", "txn", { dc }, { body, accept: 409 });
+  if (response.ok) return true;
+  const reason = (await response.json()).Errors[0].What;
+  if (/^failed to (set|delete) key .*, index is stale$/s.test(reason)) return false;
+  throw new Error(reason);
 }
 
 /**

@@ -7,7 +7,7 @@ import { conflictPanel, formActions, submitter } from "../editor.js";
 import { size } from "../format.js";
 import { KEY_FORM, typed, uploaded } from "../kv/form.js";
 import { breadcrumbs, encode, parentOf, textOf } from "../kv/names.js";
-import { deleteKey, readKey, writeKey } from "../kv/store.js";
+import { deleteKey, hasPath, readKey, writeKey } from "../kv/store.js";
 import { fromBase64 } from "../kv/value.js";
 import { followWith, link } from "../route.js";
 import { state } from "../state.js";
@@ -38,9 +38,11 @@ async function save(draft, key, overwrites) {
  * @param {string} prefix
  */
 async function create(draft, prefix) {
-  const [{ dc }, key] = [state.route.params, prefix + encode(draft.fields.name)];
+  // `consul kv put` drops a leading slash too.
+  const name = draft.fields.name.replace(/^\/+/, "");
+  const [{ dc }, key] = [state.route.params, prefix + encode(name)];
   const address = link("key", { key });
-  if (!key) throw new Error("The key needs a name.");
+  if (!name) throw new Error("The key needs a name.");
   if (editedDrafts().some(other => other.isAt(address))) throw new Error(`Save or discard your other edit of ${textOf(key)} first.`);
   await draft.save(async () => null, async ({ value }) => {
     if (await writeKey(dc, key, value.bytes, null)) return { name: "", value };
@@ -48,7 +50,7 @@ async function create(draft, prefix) {
   });
   draft.label = `key ${textOf(key)}`;
   move(draft, address);
-  return `Created ${textOf(key)}`;
+  return `Created ${textOf(key)}${hasPath(key) ? "" : ". A URL cannot hold this name, so consul kv get cannot read the key."}`;
 }
 
 /**
@@ -91,7 +93,7 @@ function valueFields(draft) {
     text === null
       ? h("p", { class: "empty", key: "binary" }, `The value is binary, ${size(bytes.length)}. Download it, or replace it with a file.`)
       : h("label", { class: "field", key: "value" }, "Value", h("textarea", { name: "value", rows: 14, spellcheck: "false", value: text, oninput })),
-    // The page runs one action at a time, so it would drop a file that is chosen during a write.
+    // A view runs one action at a time, so it would drop a file that is chosen during a write.
     h("label", { class: "field", key: "file" }, "Replace the value with a file", h("input", { type: "file", name: "file", disabled: draft.isSaving, onchange })),
   ];
 }

@@ -32,7 +32,7 @@ export function sessionTable(rows) {
     row.Locks.Total ? h("span", { class: "chips" }, row.Locks.Items.map(keyLink), more(row.Locks)) : state.hiding ? "none visible" : "none",
     lifetime(row),
     `${row.Behavior} keys; lock delay ${age(row.LockDelay / 1e6)}`,
-    h("button", { type: "button", onclick: () => perform(() => destroy(row)), "aria-label": `Destroy session ${row.Name || row.ID}` }, "Destroy"),
+    h("button", { type: "button", onclick: () => perform(() => destroy(row), row.ID), "aria-label": `Destroy session ${row.Name || row.ID}` }, "Destroy"),
   ]);
 }
 
