@@ -12,6 +12,7 @@ import { datacenter, redraw, state } from "./state.js";
  * @property {Fields} blank
  * @property {(version: Version) => Fields} fieldsOf
  * @property {(one: any, other: any) => boolean} areEqual Compares two values of one field.
+ * @property {(fields: Fields) => string | undefined} [whyGone] Says why the object is gone, if nobody had to delete it.
  */
 
 /**
@@ -77,6 +78,10 @@ export class Draft {
     return !this.isSaving && !this.#areEqual(this.#base, this.stored);
   }
 
+  whyGone() {
+    return this.stored ? undefined : this.form.whyGone?.(this.fields);
+  }
+
   /** @param {Partial<Fields>} changes */
   edit(changes) {
     this.fields = { ...this.fields, ...changes };
@@ -112,7 +117,7 @@ export class Draft {
       const current = await read();
       this.learn(current);
       if (!this.#areEqual(this.stored, expected) && !this.#areEqual(this.stored, sent)) {
-        throw new Error(`Conflict: this ${this.form.noun} was changed by someone else. Nothing was saved.`);
+        throw new Error(`${this.whyGone() ?? `Conflict: this ${this.form.noun} was changed by someone else.`} Nothing was saved.`);
       }
       const saved = await write(sent, current);
       const typed = Object.entries(this.fields).filter(([name, value]) => value !== sent[name]);

@@ -55,7 +55,8 @@ export function conflictPanel(draft, differences, overwrite) {
   const theirs = (/** @type {string[]} */ [label, value]) =>
     h("label", { class: "field", key: label }, label, h("textarea", { readonly: true, rows: Math.min(6, value.split("\n").length + 1), value }));
   return h("div", { class: "problem", key: "conflict" },
-    h("p", { role: "alert" }, h("strong", {}, "Conflict. "), `Someone has ${stored ? "changed" : "deleted"} this ${noun} since you began to edit it.`),
+    h("p", { role: "alert" },
+      draft.whyGone() ?? [h("strong", {}, "Conflict. "), `Someone has ${stored ? "changed" : "deleted"} this ${noun} since you began to edit it.`]),
     stored && differences().map(theirs),
     h("div", { class: "actions" },
       discardButton(draft, "Discard mine"),

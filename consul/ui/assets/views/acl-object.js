@@ -1,14 +1,16 @@
 // Creates, edits and deletes one ACL token, policy or role. The parameter `name` is its id; without it, the object is new.
 
+import { identity } from "../credentials.js";
 import { ask } from "../dialog.js";
 import { h } from "../dom.js";
 import { currentDraft, forget, move } from "../drafts.js";
 import { conflictPanel, formActions, submitter } from "../editor.js";
+import { clock, parseDuration } from "../format.js";
 import { followWith, link } from "../route.js";
 import { redraw, state } from "../state.js";
 import { copy, copyable, empty, facts } from "../widgets.js";
 import { perform, readBeforeWrite, write } from "../write.js";
-import { identities } from "./acl.js";
+import { identities, linksTo } from "./acl.js";
 
 /** @typedef {Partial<import("./acl.js").AclObject>} AclObject */
 /** @typedef {Record<string, string>} Fields The text of each field. */
@@ -23,10 +25,42 @@ const LINKS = [
 /** The fields that can be chosen only when a token is created. */
 const FIXED = ["ttl", "scope"];
 
+/** The shortest and the longest lifetime that the servers give a token. */
+const [TTL_MIN_MS, TTL_MAX_MS] = [60_000, 24 * 3_600_000];
+
 let showsSecret = false;
 for (const event of ["hashchange", "account"]) addEventListener(event, () => (showsSecret = false));
 
 const words = (text = "") => text.split(/\s+/).filter(Boolean);
+
+/**
+ * The lifetime with which a token was created, such as "1h30m"; empty if it never expires. A token that is created again gets it too.
+ * @param {AclObject} token
+ */
+function lifetimeOf({ CreateTime = "", ExpirationTime }) {
+  if (!ExpirationTime) return "";
+  const seconds = Math.round(Math.max(TTL_MIN_MS, Date.parse(ExpirationTime) - Date.parse(CreateTime)) / 1000);
+  return [`${Math.floor(seconds / 3600)}h`, `${Math.floor(seconds / 60) % 60}m`, `${seconds % 60}s`].filter(part => !part.startsWith("0")).join("");
+}
+
+/**
+ * The text of the field "Expires after" as the API takes it.
+ * @param {string} text
+ */
+function checkedLifetime(text) {
+  const ttl = text.replace(/\s/g, "");
+  if (!ttl) return undefined;
+  const ms = /^(\d+(\.\d+)?[hms])+$/.test(ttl) ? parseDuration(ttl) : 0;
+  if (ms >= TTL_MIN_MS && ms <= TTL_MAX_MS) return ttl;
+  throw new Error("“Expires after” takes a duration from 1m to 24h in the units h, m and s, such as 8h or 1h30m. Nothing was saved.");
+}
+
+/** @param {Fields} fields */
+function whyGone({ expires }) {
+  const end = new Date(expires);
+  if (end.getTime() <= Date.now()) return `This token expired at ${clock(end)}. If you create it again, it gets a new secret and the lifetime in the form.`;
+  return undefined;
+}
 
 /**
  * @param {AclObject} object
@@ -37,8 +71,8 @@ function fieldsOf(object) {
   const { services, nodes } = identities(object);
   return {
     name: object.Name ?? "", description: object.Description ?? "", rules: object.Rules ?? "", datacenters: object.Datacenters?.join(" ") ?? "",
-    policies: names(object.Policies), roles: names(object.Roles), services: services.join(" "), nodes: nodes.join(" "), ttl: "",
-    scope: object.Local ? "local" : "global",
+    policies: names(object.Policies), roles: names(object.Roles), services: services.join(" "), nodes: nodes.join(" "),
+    scope: object.Local ? "local" : "global", ttl: lifetimeOf(object), expires: object.ExpirationTime ?? "",
   };
 }
 
@@ -58,7 +92,7 @@ function bodyOf(kind, fields, isNew) {
     NodeIdentities: pairs(fields.nodes).map(([NodeName, Datacenter]) => ({ NodeName, Datacenter })),
   };
   if (kind === "role") return { Name, ...links };
-  const fixed = isNew ? { Local: fields.scope === "local", ExpirationTTL: fields.ttl.trim() || undefined } : {};
+  const fixed = isNew ? { Local: fields.scope === "local", ExpirationTTL: checkedLifetime(fields.ttl) } : {};
   return { ...links, ...fixed, Roles: words(fields.roles).map(Name => ({ Name })) };
 }
 
@@ -97,8 +131,15 @@ async function save(draft, overwrites) {
  */
 async function remove(draft, list) {
   const [{ dc, name: id }, kind] = [state.route.params, draft.form.noun];
-  const text = kind === "token" ? "Requests with this token will be refused." : `Tokens lose the rights that this ${kind} gives them.`;
-  if ((await ask({ title: `Delete ${kind}`, text: `${text} It cannot be undone.`, confirm: "Delete", danger: true })) === null) return undefined;
+  const { Name, Description, AccessorID } = draft.latest ?? {};
+  const effect = kind === "token" ? "Requests with this token will be refused." : `Tokens lose the rights that this ${kind} gives them.`;
+  const isInUse = AccessorID !== undefined && AccessorID === identity().AccessorID;
+  const text = [
+    `This deletes the ${kind} “`, h("bdi", {}, Name || Description || AccessorID), "”. ",
+    isInUse && h("strong", {}, "You are signed in with this token, and will need another one to go on. "),
+    `${effect} It cannot be undone.`,
+  ];
+  if ((await ask({ title: `Delete ${kind}`, text, confirm: "Delete", danger: true })) === null) return undefined;
   await write("DELETE", pathOf(kind, id), { dc });
   forget(draft);
   followWith(draft.address, link(list, { dc }));
@@ -126,10 +167,11 @@ function secret(text) {
 }
 
 /** @param {AclObject} object */
-function summary({ ID, AccessorID, SecretID, Local, ExpirationTime, TemplatedPolicies }) {
+function summary({ ID, AccessorID, SecretID, Local, ExpirationTime, Policies, Roles, TemplatedPolicies }) {
   return facts([
     ["ID", ID && copyable(ID)], ["AccessorID", AccessorID && copyable(AccessorID)], ["SecretID", SecretID && secret(SecretID)],
-    ["Scope", AccessorID && (Local ? "local" : "global")], ["Expires", ExpirationTime],
+    ["Scope", AccessorID && (Local ? "local" : "global")], ["Expires", ExpirationTime && clock(new Date(ExpirationTime))],
+    ["Policies", linksTo("policy", Policies)], ["Roles", linksTo("role", Roles)],
     ["Templated policies", TemplatedPolicies && identities({ TemplatedPolicies }).templates.join(", ")],
   ]);
 }
@@ -155,7 +197,7 @@ function field(draft, [name, label]) {
  */
 function objectView(kind, list, definitions) {
   /** @type {import("../drafts.js").Form<AclObject, Fields>} */
-  const form = { noun: kind, blank: fieldsOf({}), fieldsOf, areEqual: Object.is };
+  const form = { noun: kind, blank: fieldsOf({}), fieldsOf, areEqual: Object.is, whyGone };
   return {
     section: "tokens",
     path: ({ name }) => name && pathOf(kind, name),

@@ -20,6 +20,7 @@ import { filters, paged, table } from "../widgets.js";
  * @property {{NodeName: string, Datacenter: string}[]} [NodeIdentities]
  * @property {{TemplateName: string, TemplateVariables?: {Name: string}}[]} [TemplatedPolicies]
  * @property {boolean} [Local]
+ * @property {string} [CreateTime]
  * @property {string} [ExpirationTime]
  * @property {number} ModifyIndex
  */
@@ -52,6 +53,13 @@ function links(object) {
 /** @param {Chip[] | string} cell */
 const drawCell = cell =>
   (typeof cell === "string" ? cell : h("span", { class: "chips" }, cell.map(({ text, href }) => h(href ? "a" : "span", { class: "tag", href }, text))));
+
+/**
+ * @param {"policy" | "role"} view
+ * @param {AclObject["Policies"]} targets
+ */
+export const linksTo = (view, targets = []) =>
+  targets.length > 0 && h("span", { class: "chips" }, targets.map(({ ID, Name }) => h("a", { href: link(view, { name: ID }) }, Name)));
 
 /** @param {Chip[] | string} cell */
 const cellText = cell => (typeof cell === "string" ? cell : cell.map(({ text }) => text).join(" "));
