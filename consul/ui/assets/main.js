@@ -10,6 +10,7 @@ import { unsavedEdits } from "./editor.js";
 import { follow } from "./live.js";
 import { accessNote, findHiding } from "./rights.js";
 import { addressOf, currentRoute } from "./route.js";
+import { expectScroll, restoreScroll, storedScroll } from "./scroll.js";
 import { header, notice } from "./shell.js";
 import { datacenter, state } from "./state.js";
 import { policies, roles, tokens } from "./views/acl.js";
@@ -40,8 +41,6 @@ let failure = "";
 let isDenied = false;
 /** Counts the views that were opened. The elements of one are not reused for the next. */
 let visit = 0;
-/** @type {number | undefined} Where Back or a reload returns to, once the view is there. */
-let scrollTarget;
 
 const view = () => VIEWS.get(state.route.view) ?? UNKNOWN;
 
@@ -74,8 +73,7 @@ function draw() {
       lead?.(),
       isReady ? draw(data, params) : !failure && empty("Loading…"),
       notice()));
-  if (isReady && scrollTarget !== undefined) scrollTo(0, scrollTarget);
-  if (isReady) scrollTarget = undefined;
+  if (isReady) restoreScroll();
 }
 
 function followSummary() {
@@ -87,11 +85,12 @@ function followSummary() {
   /** @type {Parameters<typeof follow>[3]} */
   const show = async (next, ageMs, isFiltered) => {
     const hiding = await findHiding(needs?.(state.route.params) ?? [], isFiltered, signal);
-    if (signal.aborted) return;
+    if (signal.aborted) return false;
     [data, failure, isDenied, state.hiding] = [next, "", false, hiding];
     if (state.connection.state !== "no-agent") state.currentAt = Date.now() - ageMs;
     onData?.(next, running.view.signal);
     draw();
+    return isFiltered || Boolean(hiding?.missing.length);
   };
   follow(path, params, signal, show, error => {
     if (mayBeAbsent && hasStatus(error, 404)) return show(null, 0, false);
@@ -139,9 +138,12 @@ function navigate(event) {
   const before = state.route;
   state.route = currentRoute();
   if (addressOf(before) === addressOf(state.route)) {
+    // Only Back and Forward lead to an entry of the history that has a position already.
+    const position = event instanceof HashChangeEvent ? storedScroll() : undefined;
+    expectScroll(position);
     followSummary();
     draw();
-    if (before.params.offset !== state.route.params.offset && state.route.params.offset) {
+    if (position === undefined && before.params.offset !== state.route.params.offset && state.route.params.offset) {
       document.querySelector("[data-key=page]")?.scrollIntoView();
     }
     return;
@@ -154,7 +156,8 @@ function navigate(event) {
     draw();
     return;
   }
-  [visit, scrollTarget] = [visit + 1, history.state?.scroll ?? 0];
+  visit += 1;
+  expectScroll(storedScroll() ?? 0);
   if (before.params.dc !== state.route.params.dc) {
     state.currentAt = 0;
     connect();
@@ -171,9 +174,7 @@ function start() {
   draw();
 }
 
-history.scrollRestoration = "manual";
-scrollTarget = history.state?.scroll;
-addEventListener("scrollend", () => scrollTarget === undefined && history.replaceState({ scroll: scrollY }, ""));
+expectScroll(storedScroll());
 addEventListener("hashchange", navigate);
 addEventListener("redraw", draw);
 addEventListener("refresh", () => {

@@ -9,8 +9,8 @@ import { state } from "./state.js";
 
 /** @typedef {import("./types.js").Right} Right */
 
-/** A busy view gets several replies a second, and rights seldom change. */
-const REMEMBER_MS = 10_000;
+/** A busy view gets several replies a second. The time is shorter than the wait of a view that lacks rights, so that it notices a grant. */
+const REMEMBER_MS = 2000;
 const TIMEOUT_MS = 2000;
 
 /** @type {Map<string, {isAllowed: boolean, at: number}>} */

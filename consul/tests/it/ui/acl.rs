@@ -180,3 +180,64 @@ fn a_token_that_stops_working_is_named_with_the_cause_and_the_edit_survives() {
     page.click("Save");
     page.sees("Saved a");
 }
+
+#[test]
+fn a_refused_transaction_says_so_and_a_view_follows_a_grant() {
+    let agent = with_acls();
+    register(&agent, "n1", "web", "passing");
+    put(&agent, "/v1/txn", &json!([{"KV": {"Verb": "set", "Key": "/app/a", "Value": "MQ=="}}]));
+    let token = token_with(&agent, "reader", r#"key_prefix "" { policy = "read" }"#);
+    let Some(page) = Page::open(&agent) else { return };
+    page.sign_in(secret(&token));
+    page.go("kv", &json!({"key": "/app/"}));
+    page.click("Delete folder");
+    page.answer("under /app/", "Delete 1 key");
+    page.sees("Permission denied");
+    page.click("a");
+    page.misses("Permission denied");
+    page.fill("[name=value]", "2");
+    page.click("Save");
+    page.sees("Permission denied");
+
+    page.go("overview", &json!({}));
+    page.sees_all(&["Missing rights", "Not examined"]);
+    let path = format!("/v1/acl/token/{}", token["AccessorID"].as_str().unwrap());
+    put(&agent, &path, &json!({"Policies": [{"Name": "global-management"}]}));
+    page.sees_all(&["Every check is passing", "Examined at"]);
+    page.misses("Missing rights");
+}
+
+#[test]
+fn a_token_keeps_its_lifetime_links_its_policies_and_warns_of_its_own_deletion() {
+    let agent = with_acls();
+    let policies = json!([{"Name": "global-management"}]);
+    let own = put(&agent, "/v1/acl/token", &json!({"Description": "mine", "Policies": policies}));
+    let Some(page) = Page::open(&agent) else { return };
+    page.sign_in(secret(&own));
+    page.go("token", &json!({}));
+    page.fill("[name=ttl]", "7d");
+    page.click("Save");
+    page.sees("takes a duration from 1m to 24h");
+    page.fill("[name=ttl]", "90m");
+    page.click("Save");
+    page.sees("The token was saved");
+
+    // The shortest lifetime is a minute, so the test deletes the token and sets the page's clock.
+    page.fill("[name=description]", "again");
+    let id = page.eval("location.hash.split('=')[1]");
+    let path = format!("/v1/acl/token/{}", id.as_str().unwrap());
+    page.eval("void (Date.now = () => new Date().getTime() + 7200e3)");
+    assert_eq!(agent.send("DELETE", &path, &Value::Null).status, 200);
+    page.sees("This token expired at");
+    page.holds("[name=ttl]", "1h30m");
+    page.click("Create it again");
+    page.sees_all(&["The token was saved", "AccessorID"]);
+    page.until("document.querySelector('[data-key=Expires]') != null");
+
+    page.go("token", &json!({"name": own["AccessorID"]}));
+    page.click("global-management");
+    page.holds("[name=name]", "global-management");
+    page.go("token", &json!({"name": own["AccessorID"]}));
+    page.click("Delete");
+    page.answer("the token “mine”. You are signed in with this token", "Cancel");
+}
