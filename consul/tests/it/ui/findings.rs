@@ -69,11 +69,14 @@ fn the_overview_examines_seldom_and_is_green_only_with_a_recent_answer() {
             const response = await direct(url, options);
             if (url.pathname != '/v1/operator/autopilot/health') return response;
             const health = await response.json();
-            health.Servers[0].Healthy = false;
+            Object.assign(health.Servers[0], {Healthy: false}, window.verdict);
             return new Response(JSON.stringify(health));
         })(fetch))",
     );
     page.sees("the state has changed since");
-    answer(5, &healthy, 200);
+    // That examination waits for the dead server's report, so gossip's verdict starts another one.
+    page.until("asked.length == 5");
+    page.eval("window.verdict = {SerfStatus: 'failed'}");
+    answer(6, &healthy, 200);
     page.sees("No findings");
 }

@@ -60,6 +60,19 @@ fn a_lost_leader_shows_and_the_catalog_stays_readable() {
 }
 
 #[test]
+fn the_term_and_the_lag_of_a_dead_leader_are_unknown() {
+    let mut cluster = Cluster::prepared(3, 0);
+    cluster.agents.iter_mut().for_each(|agent| agent.config["ui"] = json!(true));
+    cluster.start();
+    cluster.settled();
+    let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
+    cluster.kill(&[leader]);
+    let Some(page) = Page::open(&cluster.agents[follower]) else { return };
+    page.click("Servers");
+    page.sees("unknownunknownnone with this leader");
+}
+
+#[test]
 fn the_banner_does_not_cover_the_error_of_a_write_on_a_phone() {
     let mut agent = filled();
     let Some(page) = Page::open(&agent) else { return };

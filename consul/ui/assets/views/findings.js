@@ -13,21 +13,23 @@ const INTERVAL_MS = 120_000;
 const SHORT_INTERVAL_MS = 30_000;
 /** The pause before the examination that follows the loss or the return of a server. */
 const PAUSE_MS = 3000;
+/** The interval while the token lacks a right. A refused examination queries nobody. */
+const REFUSED_INTERVAL_MS = 5000;
 /** The agent answers within 10 s. */
 const TIMEOUT_MS = 20_000;
-const TICK_MS = 1000;
+const TICK_MS = 500;
 const NAMES_SHOWN = 10;
 
 /** @typedef {{code: string, severity: string, nodes: string[], message: string, remedy: string}} Finding */
 /** @typedef {{status: string, findings: Finding[], unexamined: string[]}} Diagnosis */
 
-/** @type {{at: Date, situation: string, servers?: string, diagnosis?: Diagnosis, failure?: string} | undefined} The last examination. */
+/** @type {{at: Date, situation: string, servers?: string, diagnosis?: Diagnosis, failure?: string, isRefused?: boolean} | undefined} The last examination. */
 let last;
-/** @type {AbortController | undefined} Ends the examination that is under way. */
+/** @type {{controller: AbortController, servers?: string, isRestart: boolean} | undefined} The examination that is under way. */
 let running;
 
 addEventListener("account", () => {
-  running?.abort();
+  running?.controller.abort();
   [last, running] = [undefined, undefined];
 });
 
@@ -39,6 +41,7 @@ const haveServersChanged = () => [last?.servers, serverStates()].every(it => it 
 
 function intervalMs() {
   if (haveServersChanged()) return PAUSE_MS;
+  if (last?.isRefused) return REFUSED_INTERVAL_MS;
   return last?.situation === situation() && !last.diagnosis?.findings.length ? INTERVAL_MS : SHORT_INTERVAL_MS;
 }
 
@@ -46,20 +49,29 @@ function intervalMs() {
 const isExaminable = () => !state.route.params.dc || state.route.params.dc === state.agent.dc;
 
 /** @param {unknown} error */
+const isRefusal = error => hasStatus(error, 403) && !isUnknownToken(error) && error.message.startsWith("Permission denied");
+
+/** @param {unknown} error */
 function describe(error) {
   if (error instanceof DOMException && error.name === "TimeoutError") return "The agent did not answer in time.";
-  const isRefused = hasStatus(error, 403) && !isUnknownToken(error) && error.message.startsWith("Permission denied");
-  return `${isRefused ? "It needs agent:read on this agent, and node:read on all nodes. " : ""}${explain(error)}`;
+  return `${isRefusal(error) ? "It needs agent:read on this agent, and node:read on all nodes. " : ""}${explain(error)}`;
 }
 
+/**
+ * Whether to begin the running examination anew. One that began before gossip declared a dead server failed waits 7 s for that server's
+ * report, and a new one does not. A restart is not restarted, so that a flapping server cannot put the result off for ever.
+ */
+const isOvertaken = () => running?.servers !== undefined && !running.isRestart && running.servers !== (serverStates() ?? running.servers);
+
 async function examine() {
-  if (running) return;
-  running = new AbortController();
-  const [{ signal }, before, servers] = [running, situation(), serverStates()];
+  if (running && !isOvertaken()) return;
+  running?.controller.abort();
+  running = { controller: new AbortController(), servers: serverStates(), isRestart: running !== undefined };
+  const [{ controller: { signal }, servers }, before] = [running, situation()];
   redraw();
-  /** @type {{diagnosis?: Diagnosis, failure?: string}} */
+  /** @type {{diagnosis?: Diagnosis, failure?: string, isRefused?: boolean}} */
   const result = await get("agent/doctor", {}, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) })
-    .then(diagnosis => ({ diagnosis }), error => ({ failure: describe(error) }));
+    .then(diagnosis => ({ diagnosis }), error => ({ failure: describe(error), isRefused: isRefusal(error) }));
   if (signal.aborted) return;
   // A page that has just opened may not have noticed the loss of the leader yet.
   const isLeaderless = before === "live" && result.diagnosis?.findings.some(({ code }) => code === "no_leader");
@@ -71,7 +83,7 @@ async function examine() {
 export async function examineRegularly(signal) {
   while (!signal.aborted) {
     if (last && isExaminable()) last.servers ??= serverStates();
-    if (isExaminable() && ageMs() >= intervalMs()) examine();
+    if (isExaminable() && (ageMs() >= intervalMs() || isOvertaken())) examine();
     await sleep(TICK_MS, signal);
   }
 }

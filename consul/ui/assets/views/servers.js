@@ -31,15 +31,16 @@ export function raftFacts() {
  */
 function cells({ Name, Address, Leader, Voter, Healthy, Diverged, SerfStatus, LastContact, LastTerm, LastIndex }, lastIndex) {
   const gossip = SerfStatus ?? cluster.members?.get(Name);
-  const lag = LastIndex === undefined ? undefined : Math.max(0, lastIndex - LastIndex);
-  const contact = LastContact?.startsWith("-") ? "never" : LastContact && `${duration(parseDuration(LastContact))} ago`;
+  // A leader reports term 0 and index 0 for a server that has not answered it yet, such as the dead leader before it.
+  const lag = !LastTerm || LastIndex === undefined ? undefined : Math.max(0, lastIndex - LastIndex);
+  const contact = LastTerm === 0 || LastContact?.startsWith("-") ? "none with this leader" : LastContact && `${duration(parseDuration(LastContact))} ago`;
   return [
     nodeLink(Name),
     Leader ? h("strong", {}, "leader") : Voter ? "follower" : "non-voter",
     Healthy === undefined ? "unknown" : Diverged ? badge("critical", "diverged") : badge(Healthy ? "healthy" : "unhealthy"),
     gossip ? badge(gossip) : "unknown",
     h("code", {}, Address),
-    LastTerm ?? "unknown",
+    LastTerm || "unknown",
     lag === undefined ? "unknown" : `${number(lag)} ${lag === 1 ? "entry" : "entries"}`,
     Leader ? "–" : contact ?? "unknown",
   ];
