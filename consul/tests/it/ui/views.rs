@@ -157,3 +157,57 @@ fn the_load_page_names_endpoints_and_agents() {
     page.choose("sort", "bytes");
     page.sees_all(&["KVS.Apply", agent.name(), "0 clients", "Share of bytes"]);
 }
+
+#[test]
+fn back_returns_to_the_same_place() {
+    let agent = dev(&json!({}));
+    for number in 0..25 {
+        register(&agent, &format!("n{number:02}"), "web", "critical");
+    }
+    let Some(page) = Page::open(&agent) else { return };
+    for (view, link) in [("overview", "n24"), ("service", "n19"), ("service", "on-n19")] {
+        page.go(view, &json!({"name": "web"}));
+        page.sees(link);
+        // The click comes before the end of the scrolling.
+        let place = page.eval(&format!(
+            "(link => (link.scrollIntoView(), window.place = scrollY, link.click(), place))
+                ([...document.querySelectorAll('a')].findLast(it => it.textContent == '{link}'))"
+        ));
+        assert_ne!(place, 0);
+        page.until("scrollY < place");
+        page.eval("history.back()");
+        page.until("scrollY == place");
+    }
+}
+
+#[test]
+fn a_service_lists_its_outages_also_when_it_has_no_instance() {
+    let agent = dev(&json!({}));
+    register(&agent, "n1", "a/b web", "passing");
+    let Some(page) = Page::open(&agent) else { return };
+    page.go("service", &json!({"name": "a/b web"}));
+    page.sees_all(&["No instance is known to have been out of DNS", "Known since"]);
+    let check = json!({"CheckID": "a/b web", "Name": "probe", "ServiceID": "a/b web", "Status": "critical", "Output": "<img src=x>"});
+    put(
+        &agent,
+        "/v1/catalog/register",
+        &json!({"Node": "n1", "SkipNodeUpdate": true, "Check": check}),
+    );
+    page.sees("still out");
+    register(&agent, "n1", "a/b web", "passing");
+    page.misses("still out");
+    put(&agent, "/v1/catalog/deregister", &json!({"Node": "n1"}));
+    page.go("nodes", &json!({}));
+    page.go("service", &json!({"name": "a/b web"}));
+    page.sees_all(&["No instance of this service is registered", "<img src=x>"]);
+    assert_eq!(page.eval("document.querySelector('img')"), json!(null));
+
+    // An agent of an older release lacks the endpoint.
+    page.eval(
+        "void (fetch = (direct => async (url, options) => url.pathname.startsWith('/v1/uwasa/')
+            ? new Response('', {status: 404})
+            : direct(url, options))(fetch))",
+    );
+    register(&agent, "n1", "a/b web", "passing");
+    page.misses("Outages in the last");
+}

@@ -5,6 +5,7 @@ import { link } from "../route.js";
 import { isOwnDatacenter, datacenter, state } from "../state.js";
 import { badge, copyable, facts, failures, filters, paged, passing, serviceLink, table, tagList } from "../widgets.js";
 import { instanceList } from "./instances.js";
+import { followOutages, outages, refreshOutages } from "./outages.js";
 
 /** @typedef {import("../types.js").Service} Service */
 
@@ -46,6 +47,8 @@ export const service = {
   limit: 20,
   title: ({ name }) => name ?? "Service",
   breadcrumbs: () => h("p", { class: "crumbs" }, h("a", { href: link("services") }, "Services")),
+  start: followOutages,
+  onData: refreshOutages,
   /** @param {import("../types.js").Instances} data */
   draw: (data, { name = "", tag }) => [
     facts([
@@ -53,5 +56,6 @@ export const service = {
       ["DNS name", dnsName(name, tag)],
     ]),
     ...instanceList(data, false),
+    outages(name),
   ],
 };
