@@ -1,7 +1,7 @@
 // The findings of `consul doctor`. An examination queries every member, so the page asks seldom, and keeps the result across views.
 
 import { explain, get, hasStatus, isUnknownToken } from "../api.js";
-import { serverStates } from "../cluster.js";
+import { failedServers, serverStates } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock, counted } from "../format.js";
 import { sleep } from "../live.js";
@@ -25,7 +25,7 @@ const NAMES_SHOWN = 10;
 
 /** @type {{at: Date, situation: string, servers?: string, diagnosis?: Diagnosis, failure?: string, isRefused?: boolean} | undefined} The last examination. */
 let last;
-/** @type {{controller: AbortController, servers?: string, isRestart: boolean} | undefined} The examination that is under way. */
+/** @type {{controller: AbortController, failed: number} | undefined} The examination that is under way. */
 let running;
 
 addEventListener("account", () => {
@@ -59,15 +59,16 @@ function describe(error) {
 
 /**
  * Whether to begin the running examination anew. One that began before gossip declared a dead server failed waits 7 s for that server's
- * report, and a new one does not. A restart is not restarted, so that a flapping server cannot put the result off for ever.
+ * report, and a new one does not.
  */
-const isOvertaken = () => running?.servers !== undefined && !running.isRestart && running.servers !== (serverStates() ?? running.servers);
+const isOvertaken = () => running !== undefined && failedServers() > running.failed;
 
 async function examine() {
   if (running && !isOvertaken()) return;
   running?.controller.abort();
-  running = { controller: new AbortController(), servers: serverStates(), isRestart: running !== undefined };
-  const [{ controller: { signal }, servers }, before] = [running, situation()];
+  // A page that has just opened knows no server yet, and must not take an old failure for a new one.
+  running = { controller: new AbortController(), failed: serverStates() === undefined ? Infinity : failedServers() };
+  const [{ signal }, before, servers] = [running.controller, situation(), serverStates()];
   redraw();
   /** @type {{diagnosis?: Diagnosis, failure?: string, isRefused?: boolean}} */
   const result = await get("agent/doctor", {}, { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]) })
