@@ -170,7 +170,7 @@ function secret(text) {
 function summary({ ID, AccessorID, SecretID, Local, ExpirationTime, Policies, Roles, TemplatedPolicies }) {
   return facts([
     ["ID", ID && copyable(ID)], ["AccessorID", AccessorID && copyable(AccessorID)], ["SecretID", SecretID && secret(SecretID)],
-    ["Scope", AccessorID && (Local ? "local" : "global")], ["Expires", ExpirationTime && clock(new Date(ExpirationTime))],
+    ["Scope", AccessorID && (Local ? "local" : "global")], ["Expires", ExpirationTime],
     ["Policies", linksTo("policy", Policies)], ["Roles", linksTo("role", Roles)],
     ["Templated policies", TemplatedPolicies && identities({ TemplatedPolicies }).templates.join(", ")],
   ]);
