@@ -39,8 +39,11 @@ let membersDueUntil = 0;
 /** A text that changes when a server is lost or returns; undefined while the servers are unknown. */
 export const serverStates = () => cluster.raft?.Servers.map(({ Name, SerfStatus, Healthy }) => [Name, SerfStatus, Healthy]).join(" ");
 
-/** How many servers gossip has declared failed. */
-export const failedServers = () => cluster.raft?.Servers.filter(({ SerfStatus }) => SerfStatus === "failed").length ?? 0;
+/** Counts the verdicts that a server has failed: those of the leader, and those of the page's agent, which can come seconds apart. */
+export function failureVerdicts() {
+  const statuses = cluster.raft?.Servers.flatMap(({ Name, SerfStatus }) => [SerfStatus, cluster.members?.get(Name)]);
+  return statuses?.filter(status => status === "failed").length ?? 0;
+}
 
 /**
  * Reads the members now, and again until gossip has had time to agree with the catalog.

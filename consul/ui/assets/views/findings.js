@@ -1,7 +1,7 @@
 // The findings of `consul doctor`. An examination queries every member, so the page asks seldom, and keeps the result across views.
 
 import { explain, get, hasStatus, isUnknownToken } from "../api.js";
-import { failedServers, serverStates } from "../cluster.js";
+import { failureVerdicts, serverStates } from "../cluster.js";
 import { h } from "../dom.js";
 import { clock, counted } from "../format.js";
 import { sleep } from "../live.js";
@@ -61,13 +61,13 @@ function describe(error) {
  * Whether to begin the running examination anew. One that began before gossip declared a dead server failed waits 7 s for that server's
  * report, and a new one does not.
  */
-const isOvertaken = () => running !== undefined && failedServers() > running.failed;
+const isOvertaken = () => running !== undefined && failureVerdicts() > running.failed;
 
 async function examine() {
   if (running && !isOvertaken()) return;
   running?.controller.abort();
   // A page that has just opened knows no server yet, and must not take an old failure for a new one.
-  running = { controller: new AbortController(), failed: serverStates() === undefined ? Infinity : failedServers() };
+  running = { controller: new AbortController(), failed: serverStates() === undefined ? Infinity : failureVerdicts() };
   const [{ signal }, before, servers] = [running.controller, situation(), serverStates()];
   redraw();
   /** @type {{diagnosis?: Diagnosis, failure?: string, isRefused?: boolean}} */
