@@ -25,7 +25,14 @@ const TIMEOUT_MS = 15_000;
  * @property {string} Why
  */
 
-/** @typedef {{KnownSince: string, KnownSinceReason: string, Outages: Outage[]}} Past */
+/**
+ * @typedef {object} Past
+ * @property {string} KnownSince
+ * @property {string} KnownSinceReason
+ * @property {{IncompleteUntil: string | null}[]} [Services] The time is set if the server has dropped changes of a flapping instance.
+ * @property {{Node: string, ServiceID: string, Status: string}[]} Instances
+ * @property {Outage[]} Outages Oldest first.
+ */
 
 /** @type {{past?: Past, failure?: string}} Empty before the first answer, and with agents or servers of an older release. */
 let last = {};
@@ -74,17 +81,19 @@ const moment = time => h("time", { datetime: time }, clock(new Date(time)));
  * @param {Past} past
  * @param {string} name
  */
-function rows({ KnownSince, Outages }, name) {
+function rows({ KnownSince, Instances, Outages }, name) {
   if (Outages.length === 0) return nothing("No instance is known to have been out of DNS.");
-  // An outage that lasts stays in the table, however many others have begun since.
+  // The outage of a deregistered instance never ends, but is no alarm: deployments leave many of them.
+  const gone = new Set(Instances.filter(({ Status }) => Status === "deregistered").map(({ Node, ServiceID }) => JSON.stringify([Node, ServiceID])));
+  const isAcute = (/** @type {Outage} */ { Node, ServiceID, End }) => !End && !gone.has(JSON.stringify([Node, ServiceID]));
   const newest = [...Outages].reverse();
-  const shown = [...newest.filter(({ End }) => !End), ...newest.filter(({ End }) => End)].slice(0, ROWS_SHOWN);
+  const shown = [...newest.filter(isAcute), ...newest.filter(row => !isAcute(row))].slice(0, ROWS_SHOWN);
   const command = ["consul", "health", `-since=${HOURS}h`, state.route.params.dc && `-datacenter=${state.route.params.dc}`, name];
   return [
     table(["Node", "Out of DNS", "For", "Why"], shown, row => JSON.stringify([row.Node, row.ServiceID, row.Start]), row => [
       h("span", { class: "chips" }, nodeLink(row.Node), row.ServiceID !== name && h("span", { class: "soft" }, "ID ", h("bdi", {}, row.ServiceID))),
       row.Start ? moment(row.Start) : h("span", {}, "before ", moment(KnownSince)),
-      h("span", { class: "chips" }, `${row.Start ? "" : "at least "}${span(row.Seconds)}`, !row.End && badge("critical", "still out")),
+      h("span", { class: "chips" }, `${row.Start ? "" : "at least "}${span(row.Seconds)}`, !row.End && badge(isAcute(row) ? "critical" : "", "still out")),
       h("code", { class: "lines" }, row.Why),
     ]),
     Outages.length > shown.length && h("p", { class: "footnote", key: "more" },
@@ -96,8 +105,10 @@ function rows({ KnownSince, Outages }, name) {
 export function outages(name) {
   const { past, failure } = last;
   if (!past && !failure) return false;
+  const incompleteUntil = past?.Services?.[0]?.IncompleteUntil;
   return section(`Outages in the last ${HOURS} hours`,
     failure && empty(`${past ? "The list may be out of date" : "The list cannot be read"}: ${failure}`),
     past && rows(past, name),
-    past && h("p", { class: "footnote", key: "since" }, "Known since ", moment(past.KnownSince), ", ", h("bdi", {}, past.KnownSinceReason), "."));
+    past && h("p", { class: "footnote", key: "since" }, "Known since ", moment(past.KnownSince), ", ", h("bdi", {}, past.KnownSinceReason), ".",
+      incompleteUntil && [" Some outages of a flapping instance before ", moment(incompleteUntil), " are missing."]));
 }
