@@ -145,12 +145,13 @@ impl Driver {
     /// # Errors
     /// The server's files cannot be read or written.
     pub(crate) fn open(
-        settings: Settings,
+        mut settings: Settings,
         local: Local,
         files: Option<Arc<dyn Files>>,
         tls: Tls,
     ) -> Result<(Self, mpsc::UnboundedReceiver<Effect>), StartError> {
         let (origin, revision) = (Clock::now(), local.revision());
+        settings.epoch = clock::wall();
         let has_acls = settings.acl.is_enabled;
         let (address, has_consul_log) = (settings.address, settings.awaits_restore);
         let saver = files.clone().map(save::start);

@@ -57,3 +57,12 @@ fn an_outage_stays_text_everywhere_and_outlasts_a_change_of_the_leader() {
         wait_for("another server answers", || Some(outages(leader)).filter(|it| it.0 != former));
     assert_eq!(after.1, known);
 }
+
+#[test]
+fn a_single_server_knows_the_time_of_its_start_although_it_leads_before_any_timer() {
+    let before = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed();
+    let cluster = Cluster::new(1, 0);
+    let report = cluster.agents[0].get("/v1/uwasa/health/");
+    let since = chrono::DateTime::parse_from_rfc3339(report["KnownSince"].as_str().unwrap());
+    assert!(since.unwrap().timestamp() >= before, "{report}");
+}

@@ -68,6 +68,9 @@ pub struct Settings {
     pub memory: u64,
     /// The largest HTTP body that a forwarded request may have been parsed from.
     pub body_max: usize,
+    /// The time since 1970 at [`Instant::ZERO`], until [`Agent::set_wall_clock`](crate::agent::Agent::set_wall_clock) corrects it. A single
+    /// server needs it while it opens.
+    pub epoch: Duration,
     /// Formats a time since 1970 for the API.
     pub timestamp: fn(Duration) -> String,
     /// A planted bug.
@@ -108,6 +111,7 @@ impl Settings {
             server_port: 8300,
             memory: u64::MAX,
             body_max: usize::MAX,
+            epoch: Duration::ZERO,
             timestamp: |time| time.as_secs().to_string(),
             mutant: Planted::default(),
             acl: AclSettings::default(),
