@@ -64,6 +64,7 @@ impl Sweeps {
 }
 
 /// Frees the names of former members, under the conditions of [`Node::forget_old_profiles`]. New members get their ids.
+#[inline]
 pub fn forget_old_names(
     node: &Node,
     pool: &mut Pool,

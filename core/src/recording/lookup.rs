@@ -22,6 +22,7 @@ pub struct Lookup {
 
 impl Lookup {
     /// Asks about the incident that is nearest to the Unix time `at` in nanoseconds, or else about the latest one.
+    #[inline]
     #[must_use]
     pub fn new(recorder: &Recorder, node: &Node, pool: &Pool, name: &str, at: Option<u64>) -> Self {
         Self { name: name.to_owned(), at, present: recorder.present(node, pool, name) }
@@ -53,6 +54,7 @@ pub struct Recorded {
 
 /// Chooses between the explanation from the agent's memory and that from its recording, which reaches further back. `is_complete`:
 /// no write of this process was lost.
+#[inline]
 #[must_use]
 pub fn answer(
     remembered: Option<Explanation>,

@@ -19,6 +19,7 @@ impl<'a> Recording<'a> {
     ///
     /// # Errors
     /// [`RecordingError`] if it is not a recording, has a newer format, or has no intact frame.
+    #[inline]
     pub fn read(file: &'a [u8]) -> Result<Self, RecordingError> {
         let (header, frames) = ring::read(file)?;
         if frames.is_empty() {
@@ -28,36 +29,42 @@ impl<'a> Recording<'a> {
     }
 
     /// The version of its format.
+    #[inline]
     #[must_use]
     pub fn version(&self) -> u32 {
         self.header.version
     }
 
     /// Whether the file ends inside a frame: it was copied in part, or during a write.
+    #[inline]
     #[must_use]
     pub fn is_truncated(&self) -> bool {
         ring::is_truncated(self.file, self.header.id)
     }
 
     /// The number of places at which frames are lost or damaged.
+    #[inline]
     #[must_use]
     pub fn gaps(&self) -> usize {
         self.frames.array_windows().filter(|[one, next]| !one.precedes(next)).count()
     }
 
     /// Formats 1 and 2: the Unix time in nanoseconds at which the node's clock showed zero.
+    #[inline]
     #[must_use]
     pub fn origin_unix_nanos(&self) -> u64 {
         self.header.origin_unix_nanos
     }
 
     /// Whether it holds keys and payloads, which only formats 1 and 2 can.
+    #[inline]
     #[must_use]
     pub fn has_secrets(&self) -> bool {
         self.header.has_secrets
     }
 
     /// The release number and the start of the commit of the last agent that wrote it; `None` for format 1.
+    #[inline]
     #[must_use]
     pub fn build(&self) -> Option<String> {
         let build = String::from_utf8_lossy(&self.header.build);
@@ -65,6 +72,7 @@ impl<'a> Recording<'a> {
     }
 
     /// The decompressed frames, oldest first. The flag marks the checkpoints of formats 1 and 2.
+    #[inline]
     pub fn bodies(&self) -> impl Iterator<Item = Result<(bool, Vec<u8>), RecordingError>> {
         self.frames.iter().map(|frame| Ok((frame.lists_members(), frame.body()?)))
     }
@@ -83,6 +91,7 @@ impl<'a> Recording<'a> {
         Ok(account)
     }
 
+    #[inline]
     fn read_format_3(
         &self,
         account: &mut Account,
@@ -97,6 +106,7 @@ impl<'a> Recording<'a> {
     }
 
     /// A frame of format 2 uses the ids of the checkpoint before it, so it is useless if a frame between the two is missing.
+    #[inline]
     fn read_format_2(
         &self,
         account: &mut Account,

@@ -33,6 +33,7 @@ pub struct RecorderOptions {
 }
 
 impl Default for RecorderOptions {
+    #[inline]
     fn default() -> Self {
         Self { bytes: 8 << 20, commit: "unknown" }
     }
@@ -58,17 +59,20 @@ pub struct Recorder {
 
 impl Recorder {
     /// A recorder for an empty file. `id` must be random.
+    #[inline]
     #[must_use]
     pub fn new(options: &RecorderOptions, id: u64) -> Self {
         Self::with_ring(Ring::new(id, options.bytes), options)
     }
 
     /// A recorder that continues `file`; `None` if that is no recording of today's format, or is larger than `options` allow.
+    #[inline]
     #[must_use]
     pub fn resume(options: &RecorderOptions, file: &[u8]) -> Option<Self> {
         Some(Self::with_ring(Ring::resume(file, options.bytes)?, options))
     }
 
+    #[inline]
     fn with_ring(ring: Ring, options: &RecorderOptions) -> Self {
         let header = Header {
             version: VERSION,
@@ -91,6 +95,7 @@ impl Recorder {
     }
 
     /// Starts to record `node`. `origin` is the Unix time in nanoseconds at which its clock showed zero.
+    #[inline]
     pub fn begin(&mut self, node: &Node, pool: &Pool, origin: u64) {
         self.origin = origin;
         self.witness.resume(node, pool);
@@ -130,6 +135,7 @@ impl Recorder {
 
     /// Follows the wall clock. `origin` is as for [`Recorder::begin`], and changes when that clock is set or the machine is
     /// suspended. The evidence so far keeps the old origin.
+    #[inline]
     pub fn follow_clock(&mut self, node: &Node, pool: &Pool, origin: u64) {
         if origin.abs_diff(self.origin) >= STEP_MIN {
             self.end_frames(node, pool);
@@ -144,6 +150,7 @@ impl Recorder {
     }
 
     /// What is to be written by `now`, in order. [`Instant::MAX`] takes everything.
+    #[inline]
     pub fn take_writes(&mut self, node: &Node, pool: &Pool, now: Instant) -> Vec<Write> {
         if self.due <= now {
             self.end_frames(node, pool);
@@ -152,11 +159,13 @@ impl Recorder {
     }
 
     /// The node's present view of the member `name`, as a roster that follows the last frame.
+    #[inline]
     pub(super) fn present(&self, node: &Node, pool: &Pool, name: &str) -> Dated {
         self.date(self.witness.roster(pool.find(name), node, pool))
     }
 
     /// Encodes all that is pending. Frames name their members, so this must precede a sweep of the pool's names.
+    #[inline]
     pub(crate) fn end_frames(&mut self, node: &Node, pool: &Pool) {
         self.due = Instant::MAX;
         for conclusions in self.witness.take(node, pool) {
@@ -173,14 +182,17 @@ impl Recorder {
     }
 
     /// The pool has freed names, whose ids may now go to other members.
+    #[inline]
     pub(crate) fn names_forgotten(&mut self, node: &Node, pool: &Pool) {
         self.witness.resume(node, pool);
     }
 
+    #[inline]
     fn date(&self, conclusions: Conclusions) -> Dated {
         Dated { run: self.run, origin_unix_nanos: self.origin, conclusions }
     }
 
+    #[inline]
     fn write(&mut self, is_roster: bool, conclusions: Conclusions) {
         let body = rmp_serde::to_vec(&self.date(conclusions));
         self.ring.frame(is_roster, &body.expect("plain data is encoded"), &mut self.writes);

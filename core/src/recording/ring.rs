@@ -89,6 +89,7 @@ pub struct Write {
 
 impl Write {
     /// Applies this write to a file in memory.
+    #[inline]
     pub fn apply(&self, file: &mut Vec<u8>) {
         let start = usize::try_from(self.offset).expect("a ring has at most a gibibyte");
         file.resize(file.len().max(start + self.bytes.len()), 0);
@@ -107,6 +108,7 @@ pub(super) struct Header {
 }
 
 impl Header {
+    #[inline]
     pub(super) fn write(&self) -> Write {
         let mut bytes = MAGIC.to_vec();
         bytes.extend_from_slice(&self.version.to_le_bytes());
@@ -119,6 +121,7 @@ impl Header {
 }
 
 /// How a header names the build of this release from `commit`.
+#[inline]
 pub(super) fn build(commit: &str) -> [u8; BUILD_BYTES] {
     let (text, mut build) = (format!("{} {commit}", env!("CARGO_PKG_VERSION")), [0; BUILD_BYTES]);
     build.iter_mut().zip(text.bytes()).for_each(|(place, byte)| *place = byte);
@@ -126,11 +129,13 @@ pub(super) fn build(commit: &str) -> [u8; BUILD_BYTES] {
 }
 
 /// Whether a file begins like a flight recording.
+#[inline]
 #[must_use]
 pub fn is_recording(start: &[u8]) -> bool {
     start.starts_with(&MAGIC[..13])
 }
 
+#[inline]
 fn checksum(id: u64, rest: &[u8]) -> [u8; 4] {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&id.to_le_bytes());
@@ -156,12 +161,14 @@ pub(super) struct Ring {
 
 impl Ring {
     /// An empty ring.
+    #[inline]
     pub(super) fn new(id: u64, bytes: usize) -> Self {
         let bytes = bytes.clamp(RING_BYTES_MIN, RING_BYTES_MAX);
         Self { id, bytes, offset: HEADER_BYTES, lap_end: 0, laps: 0, roster_bytes: 0, sequence: 0 }
     }
 
     /// The ring in `file`, if that has today's format and at most `bytes`.
+    #[inline]
     pub(super) fn resume(file: &[u8], bytes: usize) -> Option<Self> {
         let (header, frames) = read(file).ok()?;
         let mut ring = Self { lap_end: file.len(), ..Self::new(header.id, bytes) };
@@ -175,6 +182,7 @@ impl Ring {
 
     /// Adds the next frame to `writes`. A roster is left out if the rosters of this lap have used up their share. Any other frame
     /// is left out, and reads as a gap, if it would overwrite more than a quarter of the ring.
+    #[inline]
     pub(super) fn frame(&mut self, is_roster: bool, body: &[u8], writes: &mut Vec<Write>) {
         let is_compressed = body.len() >= COMPRESS_BYTES_MIN;
         let mut bytes = vec![0; FRAME_HEADER_BYTES];
@@ -227,6 +235,7 @@ pub(super) struct Frame<'a> {
 
 impl<'a> Frame<'a> {
     /// The frame that begins at `offset`.
+    #[inline]
     fn at(file: &'a [u8], offset: usize, id: u64) -> Option<Self> {
         let (crc, rest) = file[offset..].strip_prefix(FRAME_MAGIC)?.split_first_chunk::<4>()?;
         let (sequence, tail) = rest.split_first_chunk()?;
@@ -239,15 +248,18 @@ impl<'a> Frame<'a> {
     }
 
     /// Whether `next` was written directly after this frame.
+    #[inline]
     pub(super) fn precedes(&self, next: &Self) -> bool {
         self.sequence.checked_add(1) == Some(next.sequence)
     }
 
     /// Whether it is a roster or a checkpoint.
+    #[inline]
     pub(super) fn lists_members(&self) -> bool {
         self.flags & LISTS_MEMBERS != 0
     }
 
+    #[inline]
     pub(super) fn body(&self) -> Result<Vec<u8>, RecordingError> {
         if self.flags & COMPRESSED == 0 {
             return Ok(self.body.to_vec());
@@ -259,12 +271,14 @@ impl<'a> Frame<'a> {
         decompress(block, size).map_err(|error| self.corrupt(error))
     }
 
+    #[inline]
     pub(super) fn corrupt(&self, reason: impl ToString) -> RecordingError {
         RecordingError::Corrupt { frame: self.sequence, reason: reason.to_string() }
     }
 }
 
 /// The header of a file, and its intact frames in the order in which they were written.
+#[inline]
 pub(super) fn read(file: &[u8]) -> Result<(Header, Vec<Frame<'_>>), RecordingError> {
     let head = file.get(..HEADER_BYTES).ok_or(RecordingError::Header)?;
     let fields = || {
@@ -297,6 +311,7 @@ pub(super) fn read(file: &[u8]) -> Result<(Header, Vec<Frame<'_>>), RecordingErr
 
 /// Whether `file` ends inside a frame. A ring that has wrapped ends with an intact frame, with the tail of an overwritten one, or with
 /// zeros.
+#[inline]
 pub(super) fn is_truncated(file: &[u8], id: u64) -> bool {
     let (mut offset, mut is_aligned) = (HEADER_BYTES, true);
     while offset < file.len() {

@@ -30,6 +30,7 @@ pub struct Account {
 
 impl Account {
     /// An empty account of all members.
+    #[inline]
     #[must_use]
     pub fn of_all() -> Self {
         Self {
@@ -44,6 +45,7 @@ impl Account {
     }
 
     /// An empty account that keeps only what explains the member `name`.
+    #[inline]
     #[must_use]
     pub fn of_member(name: &str) -> Self {
         let mut account = Self::of_all();
@@ -52,41 +54,48 @@ impl Account {
     }
 
     /// The recorded node.
+    #[inline]
     #[must_use]
     pub fn observer(&self) -> NodeId {
         self.observer.id
     }
 
     /// The name behind an id of this account.
+    #[inline]
     #[must_use]
     pub fn name(&self, id: NodeId) -> &str {
         self.names.name(id)
     }
 
     /// The time of the oldest frame.
+    #[inline]
     #[must_use]
     pub fn start(&self) -> Instant {
         self.start.unwrap_or_default()
     }
 
     /// The time of the newest frame.
+    #[inline]
     #[must_use]
     pub fn end(&self) -> Instant {
         self.observer.now
     }
 
     /// The Unix time in nanoseconds at which the latest process has started.
+    #[inline]
     pub(crate) fn wall_of_restart(&self) -> u64 {
         self.wall(self.timeline.run_start)
     }
 
     /// The Unix time in nanoseconds that the agent's wall clock showed at a time of this account.
+    #[inline]
     #[must_use]
     pub fn wall(&self, at: Instant) -> u64 {
         self.timeline.wall(at)
     }
 
     /// As [`Evidence::explain_at`], at the end of the recording. `at` is a Unix time in nanoseconds.
+    #[inline]
     #[must_use]
     pub fn explain(
         &self,
@@ -101,12 +110,14 @@ impl Account {
     }
 
     /// All evidence, oldest first.
+    #[inline]
     #[must_use]
     pub fn observations(&self, clock: &dyn Fn(Instant) -> String) -> Vec<Observation> {
         self.evidence.observations(&self.observer, &self.names, clock)
     }
 
     /// Adds the next frame of format 3. Returns `None` if it does not name its observer.
+    #[inline]
     pub(crate) fn add(&mut self, frame: Dated, is_roster: bool) -> Option<()> {
         let Dated { run, origin_unix_nanos, conclusions: mut frame } = frame;
         let observer = frame.members.iter().find(|it| it.id == frame.observer)?;
@@ -144,6 +155,7 @@ impl Account {
     }
 
     /// Adds the next frame of format 2. Returns `None` if it does not name its observer.
+    #[inline]
     pub(crate) fn add_of_format_2(
         &mut self,
         mut frame: Conclusions,
@@ -174,6 +186,7 @@ impl Account {
     }
 
     /// Takes in the members, the entries and the observer's state, which both formats store alike.
+    #[inline]
     fn take_in(&mut self, frame: &mut Conclusions) -> Option<()> {
         let Self { evidence, observer, names, ids, timeline, subject, .. } = self;
         for member in &frame.members {
@@ -204,6 +217,7 @@ impl Account {
     }
 
     /// Ends the incidents and the outage that were open when the previous process ended.
+    #[inline]
     fn restart(&mut self) {
         let (at, observer) = (self.timeline.run_start, &mut self.observer);
         for (id, entries) in &mut self.evidence.members {
@@ -222,6 +236,7 @@ impl Account {
     }
 
     /// Notes the view of each of these members, unless its evidence leads to that view.
+    #[inline]
     fn note_views(&mut self, what: What, members: Vec<NodeId>) {
         for id in members.into_iter().filter(|id| *id != self.observer.id) {
             let view = self.observer.member(id).1;
@@ -239,6 +254,7 @@ impl Account {
 }
 
 /// Whether a process only tells the cluster that it is back after its predecessor's graceful leave. Nobody has accused it then.
+#[inline]
 fn refutes_own_leave(entry: &Entry, earlier: &VecDeque<Entry>) -> bool {
     if !matches!(entry.what, What::Refuted { accusation: Accusation::Dead, .. }) {
         return false;

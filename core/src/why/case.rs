@@ -31,6 +31,7 @@ pub(super) struct Case<'a> {
 }
 
 impl Case<'_> {
+    #[inline]
     pub(super) fn diagnose(&self) -> Diagnosis {
         let has_view = |view: View| self.episode.iter().any(|entry| entry.view == view);
         if self.is_undecryptable || self.has(What::StreamPinged(StreamPing::WrongKey)) {
@@ -51,6 +52,7 @@ impl Case<'_> {
     }
 
     /// The cause of the observer's own latest trouble. `outage` is its last one.
+    #[inline]
     pub(super) fn diagnose_self(&self, outage: Option<&Outage>, is_lossy: bool) -> Diagnosis {
         let last =
             |is_it: fn(&What) -> bool| self.own.iter().rfind(|it| is_it(&it.what)).map(|it| it.at);
@@ -73,11 +75,13 @@ impl Case<'_> {
         }
     }
 
+    #[inline]
     fn has(&self, what: What) -> bool {
         self.episode.iter().any(|entry| entry.what == what)
     }
 
     /// A cause at the observer, which makes its findings about the subject worthless.
+    #[inline]
     fn own_fault(&self, found: Option<Diagnosis>) -> Option<Diagnosis> {
         if self.is_stalled && matches!(found, Some(Diagnosis::ProcessPaused) | None) {
             return Some(Diagnosis::ObserverPaused);
@@ -99,6 +103,7 @@ impl Case<'_> {
         (is_lossy && found != Some(Diagnosis::ProcessDown)).then_some(Diagnosis::PacketLoss)
     }
 
+    #[inline]
     fn fault_of_subject(&self, found: Option<Diagnosis>) -> Diagnosis {
         let is_unanswered = self
             .episode
@@ -131,6 +136,7 @@ impl Case<'_> {
     }
 
     /// Whether such an observation was made, and the verdict still stood a probe interval later. So it was not the member's return.
+    #[inline]
     fn lasting(&self, is_it: fn(What) -> bool) -> bool {
         let verdict = self.episode.iter().rposition(|it| it.view.is_against());
         let end = verdict.and_then(|at| self.episode.get(at + 1)).map_or(self.now, |it| it.at);
@@ -138,6 +144,7 @@ impl Case<'_> {
     }
 
     /// Whether the subject answered now and then.
+    #[inline]
     fn is_intermittent(&self) -> bool {
         let start = self.episode.first().map_or(self.now, |entry| entry.at);
         let recent = self.earlier.iter().filter(|it| it.last.plus_nanos(MEMORY) >= start);
@@ -161,6 +168,7 @@ impl Case<'_> {
 }
 
 /// What one observation says about the cause.
+#[inline]
 fn finding(entry: &Entry) -> Option<Diagnosis> {
     if let What::Acked { is_late: true, .. } = entry.what {
         return Some(Diagnosis::ProcessPaused);

@@ -71,12 +71,14 @@ pub(crate) struct Witness {
 }
 
 impl Witness {
+    #[inline]
     pub(crate) fn new() -> Self {
         let (outage, undecryptable, silent) = Default::default();
         Self { evidence: Evidence::unbounded(), outage, undecryptable, silent }
     }
 
     /// As [`Evidence::resume`].
+    #[inline]
     pub(crate) fn resume(&mut self, node: &Node, pool: &Pool) {
         self.evidence.resume(node, pool);
     }
@@ -92,6 +94,7 @@ impl Witness {
     }
 
     /// The frames for the conclusions since the last call; none if nothing has changed.
+    #[inline]
     pub(crate) fn take(&mut self, node: &Node, pool: &Pool) -> Vec<Conclusions> {
         let mut entries = self.take_entries(node, pool).into_iter();
         let outages = self.evidence.link.take_outages();
@@ -126,6 +129,7 @@ impl Witness {
     }
 
     /// Takes the entries out, and names their senders: by the time that somebody reads them, an address may be another member's.
+    #[inline]
     fn take_entries(&mut self, node: &Node, pool: &Pool) -> Vec<(NodeId, Entry)> {
         let (pending, mut observer) = (core::mem::take(&mut self.evidence.members), None);
         let mut entries = Vec::new();
@@ -142,6 +146,7 @@ impl Witness {
     }
 
     /// A frame without evidence that lists these members.
+    #[inline]
     pub(crate) fn roster(
         &self,
         members: impl IntoIterator<Item = NodeId>,

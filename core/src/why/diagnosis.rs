@@ -60,6 +60,7 @@ impl Diagnosis {
     }
 
     /// The sentence about a member that was never suspected. It has no incident whose cause could be given.
+    #[inline]
     pub(super) fn summary_of_trouble(self, observer: &str, subject: &str) -> String {
         let warning = if self == Self::UdpLost {
             " Some pings were answered only over TCP; if that goes on, check that firewalls pass UDP on the gossip port.".to_owned()
@@ -74,6 +75,7 @@ impl Diagnosis {
     }
 
     /// The cause as a sentence, with what to check.
+    #[inline]
     pub(super) fn summary(self, observer: &str, subject: &str) -> String {
         let cause = match self {
             Self::None => return format!("{observer} has no evidence against it."),

@@ -34,6 +34,7 @@ pub(super) struct WallTime<'a> {
 
 impl Episode {
     /// The nanoseconds between a time and this incident.
+    #[inline]
     pub(super) fn distance(&self, WallTime { at, wall }: WallTime<'_>) -> u64 {
         let from = wall(self.from);
         // The wall clock may have been set back during the incident.
@@ -42,16 +43,19 @@ impl Episode {
     }
 }
 
+#[inline]
 fn is_against(entry: &Entry) -> bool {
     entry.view.is_against()
 }
 
+#[inline]
 fn gravest(views: impl Iterator<Item = View>) -> Option<View> {
     let order = [View::Suspect, View::Leaving, View::Left, View::Failed];
     views.max_by_key(|view| order.iter().position(|it| it == view)).filter(|it| it.is_against())
 }
 
 /// The incidents of another member, oldest first: each is a period in which it was not seen as alive.
+#[inline]
 pub(super) fn of_member(entries: &[Entry]) -> Vec<Episode> {
     let (mut episodes, mut end) = (Vec::new(), 0);
     for run in entries.chunk_by(|one, next| is_against(one) == is_against(next)) {
@@ -72,6 +76,7 @@ pub(super) fn of_member(entries: &[Entry]) -> Vec<Episode> {
 }
 
 /// The incidents of the observer itself, oldest first: each is a series of its troubles in which it refuted an accusation.
+#[inline]
 pub(super) fn of_observer(entries: &[Entry]) -> Vec<Episode> {
     let accusation = |entry: &Entry| {
         let What::Refuted { accusation, .. } = entry.what else { return View::Alive };
@@ -93,6 +98,7 @@ pub(super) fn of_observer(entries: &[Entry]) -> Vec<Episode> {
 
 /// The entries of the latest verdict. A failure takes precedence over the refuted suspicions that follow a return. Probes that
 /// succeed only over TCP are a later episode of their own.
+#[inline]
 pub(super) fn latest(entries: &[Entry]) -> Range<usize> {
     let Some(mut last) = entries.iter().rposition(is_against) else { return 0..entries.len() };
     let is_recent_failure =
@@ -112,6 +118,7 @@ pub(super) fn latest(entries: &[Entry]) -> Range<usize> {
 }
 
 /// The entries of the verdict that ends with the entry `last`, from the trouble before it to the return of the member.
+#[inline]
 fn around(entries: &[Entry], last: usize) -> Range<usize> {
     let first = entries[..last].iter().rposition(|it| !is_against(it)).map_or(0, |it| it + 1);
     let is_prelude = |it: &&Entry| {

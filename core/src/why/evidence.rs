@@ -166,6 +166,7 @@ impl Evidence {
     }
 
     /// Drops what it has about ids that may now be those of other members.
+    #[inline]
     pub(crate) fn retain(&mut self, is_same: &dyn Fn(NodeId) -> bool) {
         self.members.retain(|id, _| is_same(*id));
         self.unanswered.retain(|it| is_same(it.1));
@@ -176,6 +177,7 @@ impl Evidence {
     }
 
     /// Starts to observe a node that has run unobserved, or has forgotten names.
+    #[inline]
     pub(super) fn resume(&mut self, node: &Node, pool: &Pool) {
         self.retain(&|id| pool.known_name(id).is_some());
         self.deadline = node.deadline().map(|(at, _)| at);

@@ -44,6 +44,7 @@ struct Finding<'a> {
 impl Evidence {
     /// Explains the latest verdict of `node` about the member `name`, or later trouble with it. `clock` formats times. Returns
     /// `None` for an unknown name.
+    #[inline]
     #[must_use]
     pub fn explain(
         &self,
@@ -57,6 +58,7 @@ impl Evidence {
 
     /// Like [`Evidence::explain`]. With `at`, it explains the incident that is nearest to that Unix time in nanoseconds.
     /// `origin` is the Unix time at which the node's clock showed zero.
+    #[inline]
     #[must_use]
     pub fn explain_at(
         &self,
@@ -73,6 +75,7 @@ impl Evidence {
         Some(self.explain_for(&Observer::of(node, pool, self, subject), pool, subject, at, clock))
     }
 
+    #[inline]
     pub(super) fn explain_for(
         &self,
         observer: &Observer,
@@ -139,6 +142,7 @@ impl Evidence {
     }
 
     /// All evidence, oldest first.
+    #[inline]
     pub(super) fn observations(
         &self,
         observer: &Observer,
@@ -155,6 +159,7 @@ impl Evidence {
 }
 
 impl<'a> Dossier<'a> {
+    #[inline]
     fn new(evidence: &'a Evidence, observer: &'a Observer, subject: NodeId) -> Self {
         let of = |id| Vec::from_iter(evidence.members.get(&id).into_iter().flatten().copied());
         let (entries, own) = (of(subject), of(observer.id));
@@ -167,6 +172,7 @@ impl<'a> Dossier<'a> {
     }
 
     /// Finds the cause of the episode with these entries. What happened after it counts only if it is the latest.
+    #[inline]
     fn weigh(&self, range: &Range<usize>) -> Finding<'a> {
         let Self { evidence, observer, subject, .. } = *self;
         let (episode, is_own) = (&self.entries[range.clone()], subject == observer.id);
@@ -202,6 +208,7 @@ impl<'a> Dossier<'a> {
     }
 
     /// The evidence of an episode with its times, oldest first.
+    #[inline]
     fn sentences(
         &self,
         range: &Range<usize>,
@@ -218,6 +225,7 @@ impl<'a> Dossier<'a> {
 }
 
 /// The indexes of the entries that change the view.
+#[inline]
 fn changes(entries: &[Entry]) -> Vec<usize> {
     let before = |index: usize| index.checked_sub(1).map_or(View::Alive, |it| entries[it].view);
     (0..entries.len()).filter(|it| entries[*it].view != before(*it)).collect()

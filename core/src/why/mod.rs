@@ -4,6 +4,9 @@
 //! every node and packet, and so has longer chains of causes; both use the same [`phrase`]s and [`layout`].
 //!
 //! A flight recording stores the same evidence (`conclusions.rs`), and its reader asks an [`Account`].
+//!
+//! Only the gathering of evidence runs for every input. All functions that store or explain it are `#[inline]`, so that the crate
+//! which calls them compiles them. See docs/internals/build-time.md.
 
 mod account;
 mod case;
@@ -129,6 +132,7 @@ pub struct Explanation {
 
 impl Explanation {
     /// The text for a terminal.
+    #[inline]
     #[must_use]
     pub fn text(&self) -> String {
         let text =
@@ -141,11 +145,13 @@ impl Explanation {
     }
 
     /// Whether an agent before 0.3.0 has answered. It ignores the time in a question, and explains the latest incident.
+    #[inline]
     #[must_use]
     pub fn is_of_older_agent(&self) -> bool {
         self.incidents.is_empty() && self.explained.is_some() && self.subject != self.observer
     }
 
+    #[inline]
     fn incidents_text(&self) -> String {
         let times = self.incidents.iter().flat_map(|it| it.until.iter().chain([&it.time]));
         let width = times.map(String::len).max().unwrap_or(0);
@@ -164,6 +170,7 @@ impl Explanation {
 }
 
 /// Lays out an observer's successive views of a subject, marks the one that is explained, and lists its causes.
+#[inline]
 #[must_use]
 pub fn layout(
     (observer, subject): (&str, &str),

@@ -24,6 +24,7 @@ pub(super) struct Observer {
 }
 
 impl Observer {
+    #[inline]
     pub(super) fn new(id: NodeId) -> Self {
         Self {
             id,
@@ -37,6 +38,7 @@ impl Observer {
     }
 
     /// A running node that is asked about `subject`, which it may have reaped.
+    #[inline]
     pub(super) fn of(node: &Node, pool: &Pool, evidence: &Evidence, subject: NodeId) -> Self {
         let mut observer = Self {
             now: node.now(),
@@ -52,6 +54,7 @@ impl Observer {
         observer
     }
 
+    #[inline]
     pub(super) fn set(&mut self, id: NodeId, addr: Option<SocketAddr>, view: View) {
         if let Some((Some(former), _)) = self.members.insert(id, (addr, view)) {
             self.by_address.remove(&(former, id));
@@ -59,17 +62,20 @@ impl Observer {
         self.by_address.extend(addr.map(|addr| (addr, id)));
     }
 
+    #[inline]
     pub(super) fn forget_members(&mut self) {
         // A member stays known by its name, so that its incidents can still be explained.
         self.members.values_mut().for_each(|member| *member = (None, View::Unknown));
         self.by_address.clear();
     }
 
+    #[inline]
     pub(super) fn member(&self, id: NodeId) -> (Option<SocketAddr>, View) {
         self.members.get(&id).copied().unwrap_or((None, View::Unknown))
     }
 
     /// The member at an address. A stream that a member has opened comes from any port, so a host's only member also counts.
+    #[inline]
     pub(super) fn member_at(&self, addr: SocketAddr) -> Option<NodeId> {
         let from = |port| {
             let all = self.by_address.range((SocketAddr::new(addr.ip(), port), NodeId(0))..);
@@ -80,6 +86,7 @@ impl Observer {
         exact.or(only).map(|it| it.1)
     }
 
+    #[inline]
     pub(super) fn name_at(&self, addr: SocketAddr, pool: &Pool) -> String {
         self.member_at(addr).map_or_else(|| addr.to_string(), |id| pool.name(id).to_owned())
     }

@@ -25,6 +25,7 @@ pub(super) struct Timeline {
 impl Timeline {
     /// Continues with a frame of the process `run`, whose clock showed zero at the Unix time `origin`. The previous frame has ended
     /// at `end`. Returns whether the agent has restarted since.
+    #[inline]
     pub(super) fn advance(&mut self, run: u64, origin: u64, end: Instant) -> bool {
         let last = self.last.replace((run, origin));
         let is_restart = last.is_some_and(|(earlier, _)| earlier != run);
@@ -41,11 +42,13 @@ impl Timeline {
     }
 
     /// The place of a time that the last process has read from its own clock.
+    #[inline]
     pub(super) fn place(&self, at: Instant) -> Instant {
         at.plus_nanos(self.run_start.as_nanos())
     }
 
     /// The Unix time of `at`, in nanoseconds.
+    #[inline]
     pub(super) fn wall(&self, at: Instant) -> u64 {
         let begun = &self.periods[..self.periods.partition_point(|it| it.from <= at)];
         begun.last().map_or(0, |it| it.wall.saturating_add(at.nanos_since(it.from)))

@@ -33,6 +33,7 @@ pub(super) struct Writer<'a> {
 
 impl Writer<'_> {
     /// The sentences of an episode, with their times.
+    #[inline]
     pub(super) fn lines(
         &self,
         subject: NodeId,
@@ -51,6 +52,7 @@ impl Writer<'_> {
             .collect()
     }
 
+    #[inline]
     pub(super) fn outage(&self, outage: &Outage) -> String {
         let end = match outage.until {
             Instant::MAX => "since then".to_owned(),
@@ -59,6 +61,7 @@ impl Writer<'_> {
         format!("gets no reply from any member or relay {end}")
     }
 
+    #[inline]
     pub(super) fn observations(&self, subject: NodeId, entries: &[Entry]) -> Vec<Observation> {
         let (mut all, mut confirmations) = (Vec::<Observation>::new(), None);
         for entry in entries {
@@ -81,6 +84,7 @@ impl Writer<'_> {
         all
     }
 
+    #[inline]
     fn told(&self, entry: &Entry, what: &str) -> String {
         let sender = |addr| match entry.sender {
             Some(sender) => self.pool.name(sender).to_owned(),
@@ -96,6 +100,7 @@ impl Writer<'_> {
     }
 
     /// `confirmations`: those of the running suspicion before this entry.
+    #[inline]
     fn words(&self, subject: NodeId, entry: &Entry, confirmations: Option<u32>) -> String {
         let (name, source) = (self.pool.name(subject), entry.source);
         let named = |id: Option<NodeId>| id.map(|id| self.pool.name(id));
@@ -157,6 +162,7 @@ impl Writer<'_> {
         self.with_repeats(text, entry)
     }
 
+    #[inline]
     fn with_repeats(&self, text: String, entry: &Entry) -> String {
         match entry.repeats {
             0 => text,
@@ -169,10 +175,12 @@ impl Writer<'_> {
     }
 }
 
+#[inline]
 fn span(nanos: u64) -> String {
     format!("{}.{:03} s", nanos / SECOND, nanos % SECOND / MILLISECOND)
 }
 
+#[inline]
 fn probe_words(outcome: ProbeOutcome) -> String {
     match outcome {
         ProbeOutcome::Failed { nacks_expected, nacks_received } => {

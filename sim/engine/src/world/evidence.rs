@@ -19,6 +19,7 @@ impl World<'_> {
     }
 
     /// What `why` says at `observer` about `subject`; `None` if the observer does not run.
+    #[inline]
     pub fn explain(&self, observer: NodeIndex, subject: NodeIndex) -> Option<Explanation> {
         let (node, name) = (self.node(observer)?, self.scenario.protocol_name(subject));
         self.evidence.get(observer as usize)?.explain(node, &self.pool, name, &|at| {

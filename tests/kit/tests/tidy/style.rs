@@ -40,6 +40,29 @@ fn only_core_has_debug_assertions() {
     assert_none("use assert!", occurrences(&["debug_assert"], others));
 }
 
+/// One function without the attribute makes `core` compile all that it calls. See docs/internals/build-time.md.
+#[test]
+fn core_does_not_compile_what_stores_or_explains_evidence() {
+    let runs_for_every_input = ["fn observe(", "fn has_evidence(", "fn deadline("];
+    let is_exempt =
+        matcher(&["core/src/why/evidence.rs", "core/src/why/link.rs", "core/src/why/phrase.rs"]);
+    let mut violations = Vec::new();
+    for source in production_in(&["core/src/why/", "core/src/recording/"]) {
+        let mut is_inline = is_exempt(&source.path);
+        for line in source.code.lines().map(str::trim_start) {
+            let item = line.strip_prefix("pub").and_then(|it| Some(it.split_once(' ')?.1));
+            let item = item.unwrap_or(line);
+            let is_cold = !runs_for_every_input.iter().any(|it| item.starts_with(it));
+            if item.starts_with("fn ") && is_cold && !is_inline && !item.contains("<T>(") {
+                violations.push(format!("{}: {item}", source.path));
+            }
+            is_inline =
+                is_exempt(&source.path) || line == "#[inline]" || is_inline && line.starts_with("#[");
+        }
+    }
+    assert_none("add #[inline]", violations);
+}
+
 #[test]
 fn only_the_driver_of_the_agent_runs_a_node() {
     let is_driver = matcher(&["agent/driver/"]);
