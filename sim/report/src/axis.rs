@@ -8,6 +8,8 @@ const DECADES_WITH_STEPS: f64 = 4.0;
 const LOGARITHMIC_SPAN: f64 = 10.0;
 /// The share of an axis that lies before the first given value, and after the last.
 const MARGIN: f64 = 0.05;
+/// The least space between two numbers that stand side by side, in pixels.
+const GAP: f64 = 6.0;
 
 /// A linear axis from `origin`, or a logarithmic one from `start`.
 #[derive(Clone, Debug, Default)]
@@ -130,6 +132,25 @@ impl Axis {
             .collect()
     }
 
+    /// About `most` ticks, or fewer if their numbers would touch on a horizontal axis of this `length`. `width` measures a text.
+    pub(super) fn ticks_within(
+        &self,
+        most: u32,
+        length: f64,
+        width: &dyn Fn(&str) -> f64,
+    ) -> Vec<f64> {
+        let fits = |ticks: &Vec<f64>| {
+            ticks.array_windows().all(|&[one, next]| {
+                let [left, right] = [one, next].map(|it| width(&self.number(it, ticks)));
+                f64::midpoint(left, right) + GAP <= length * (self.place(next) - self.place(one))
+            })
+        };
+        // Given values keep their ticks, because their texts are shortened to fit.
+        let mut fewer =
+            (2..=most).rev().filter(|_| self.names.is_empty()).map(|about| self.ticks(about));
+        fewer.find(fits).unwrap_or_else(|| self.ticks(most))
+    }
+
     fn powers(&self) -> Vec<f64> {
         let factors: &[f64] =
             if self.decades() <= DECADES_WITH_STEPS { &[1.0, 2.0, 5.0] } else { &[1.0] };
@@ -197,6 +218,12 @@ mod tests {
         assert_eq!(ticks(0.0), "0");
         assert_eq!(thousands(-1_234_567.891, 1), "-1,234,567.9");
         assert_eq!(Axis::percent("").ticks(6), [0.0, 20.0, 40.0, 60.0, 80.0, 100.0]);
+    }
+
+    #[test]
+    fn long_numbers_get_fewer_ticks_so_that_they_do_not_overlap() {
+        let ticks = |end| Axis::to("", end).ticks_within(11, 700.0, &|it| 12.0 * count(it.len()));
+        assert_eq!([ticks(1.0).len(), ticks(0.001).len()], [11, 6]);
     }
 
     #[test]

@@ -188,10 +188,12 @@ impl Paint for Chart {
         if !self.lanes.rows.is_empty() {
             return self.paint_lanes(brush, label);
         }
-        let x_ticks = self.x.ticks(if width < NARROW { 5 } else { 11 });
         let y_ticks = self.y.ticks(6);
         let labels = y_ticks.iter().map(|&y| brush.face.width(&self.y.number(y, &y_ticks), TEXT));
         let left = EDGE + labels.fold(0.0, f64::max) + 12.0;
+        let most = if width < NARROW { 5 } else { 11 };
+        let x_ticks =
+            self.x.ticks_within(most, width - EDGE - 10.0 - left, &|it| brush.face.width(it, TEXT));
         let (flags, rows) = self.flag_rows(brush, left);
         let top = label + 22.0 + if rows > 0.0 { FLAG_ROW * rows + 8.0 } else { 0.0 };
         let mut layout = Layout {
