@@ -1,6 +1,6 @@
 //! `churn`: hosts are replaced at a steady rate. Each departs, and at that moment a host with a new name and address boots.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::amount::Amount;
 use super::arrivals::{Arrivals, read_exit};
@@ -101,6 +101,32 @@ fn times(
         .collect())
 }
 
+/// Aims a fault of hosts at those that hold their places when it hits. `"*"` and a region name all hosts that ever hold a place, and
+/// without this a fault would hit some before their boot and restart others after their departure. With `step`, the hosts take turns.
+pub(super) fn aim_at_present_hosts(fault: &mut Fault, step: Option<Nanos>, names: &Names) {
+    let named = names.replacements().next().and(fault.kind.nature().nodes);
+    let Some(named) = named.map(<[_]>::to_vec) else { return };
+    let (mut originals, mut successors) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+    for (new, original) in names.replacements() {
+        originals.insert(new, original);
+        successors.entry(original).or_default().push(new);
+    }
+    let place = |node: NodeIndex| originals.get(&node).copied().unwrap_or(node);
+    let mut taken = BTreeSet::new();
+    let mut hosts = Vec::from_iter(named.iter().copied().filter(|it| taken.insert(place(*it))));
+    if hosts.len() == named.len() && step.is_none() {
+        return;
+    }
+    for (turn, host) in (0..).zip(&mut hosts) {
+        let at = fault.at.saturating_add(step.unwrap_or(0).saturating_mul(turn));
+        let all = successors.get(&place(*host)).into_iter().flatten().copied();
+        *host = all.filter(|it| names.picker().has_booted(*it, at)).fold(*host, NodeIndex::max);
+    }
+    if let Some(list) = fault.kind.lists().into_iter().find(|it| **it == named) {
+        *list = hosts;
+    }
+}
+
 /// Drops the departures of hosts that a fault or work has taken down before their turn. Their replacements still boot.
 pub(super) fn skip_hosts_that_are_down(
     faults: &mut Vec<Placed<Fault>>,
@@ -120,7 +146,7 @@ pub(super) fn skip_hosts_that_are_down(
 
 #[cfg(test)]
 mod tests {
-    use crate::{FaultKind, Scenario, Spec};
+    use crate::{FaultKind, Scenario, Spec, WorkKind};
 
     fn parse(rest: &str, sets: &[&str]) -> Result<Scenario, String> {
         let text = format!("title = 't'\nnodes = 10\nduration = '61s'\n{rest}");
@@ -168,6 +194,25 @@ mod tests {
         assert!(pool.nodes[10..].iter().all(|it| !["host1-2", "host4-2"].contains(&&*it.name)));
         assert_eq!((pool.arrivals.len(), pool.workload.len()), (12, 11 + 1));
         assert_eq!(pool.servers().unwrap().clients[0].on, [3]);
+    }
+
+    #[test]
+    fn a_fault_of_all_hosts_hits_only_the_one_that_holds_each_place() {
+        for fault in ["restart = '*', every = '5s'", "restart = '*'", "pause = '*', for = '1s'"] {
+            let rest = format!("churn = '1/4s'\nfault = [{{ at = '10s', {fault} }}]");
+            let (pool, mut hit) = (parse(&rest, &[]).unwrap(), 0);
+            for it in &pool.faults {
+                for node in it.kind.nature().nodes.unwrap() {
+                    let has_left = pool.workload.iter().any(|work| {
+                        work.at <= it.at
+                            && matches!(&work.kind, WorkKind::Leave { nodes, .. } if nodes.contains(node))
+                    });
+                    assert!(!has_left && pool.arrivals.get(node) <= Some(&it.at), "{fault}");
+                    hit += 1;
+                }
+            }
+            assert_eq!(hit, 10, "{fault}");
+        }
     }
 
     #[test]

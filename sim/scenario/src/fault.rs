@@ -147,7 +147,11 @@ fn read_one(
     let rhythm = cycle.map(|field| {
         (phases::read(&field, kind.as_ref().map(phases::Named::by).as_ref(), problems), field)
     });
-    let fault = at.zip(kind).map(|(at, kind)| Fault { at, until, kind });
+    let mut fault = at.zip(kind).map(|(at, kind)| Fault { at, until, kind });
+    if let Some(fault) = fault.as_mut().filter(|_| rhythm.is_none()) {
+        let step = every.as_ref().and_then(|it| crate::units::parse_duration(it.item.text()?).ok());
+        crate::churn::aim_at_present_hosts(fault, step, names);
+    }
     match fault.as_ref().map(|it| (it.at, &it.kind)) {
         Some((at, FaultKind::Crash { nodes })) if !reboots => {
             names.picker().note_down(nodes, Some(at))

@@ -80,6 +80,10 @@ impl Picker {
         after_servers.take_while(|it| it.1.is_server).map(|it| it.0).collect()
     }
 
+    pub(super) fn has_booted(&self, node: NodeIndex, at: Nanos) -> bool {
+        self.hosts.get(node as usize).is_some_and(|it| it.life.start <= at)
+    }
+
     pub(super) fn is_down(&self, node: NodeIndex, at: Nanos) -> bool {
         self.hosts.get(node as usize).and_then(|it| it.down_from).is_some_and(|from| from <= at)
     }
