@@ -141,7 +141,7 @@ impl<'a> Subject<'a> {
         let Self::Objective(Objective { measure, zone, subject, .. }) = self else { return false };
         pool.writes.as_ref().and_then(|it| it.seeds.get(seed)).is_some_and(|it| {
             let reading = it.impact.reading(*measure, zone.as_deref(), subject.as_deref());
-            reading.sample(*measure).is_none()
+            reading.sample(*measure).value().is_none()
         })
     }
 

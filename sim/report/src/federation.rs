@@ -4,10 +4,12 @@ pub(super) mod outages;
 
 use serde_json::json;
 use uwasa_sim_base::{counted, seconds, trimmed};
+use uwasa_sim_scenario::figures::{Kind, of_measure};
 use uwasa_sim_scenario::{Fault, FaultKind, Measure, NodeIndex, Scenario, fault_label, short};
-use uwasa_sim_summary::outcome::{LONGEST, RouteFigures};
-use uwasa_sim_summary::{PoolSummary, Summary};
+use uwasa_sim_summary::outcome::LONGEST;
+use uwasa_sim_summary::{Occurrence, PoolSummary, Summary};
 
+use super::client_tables::{Route, zone_cell};
 use super::facts::portable;
 use super::markup::{Page, escape};
 use super::missed::Missed;
@@ -32,7 +34,7 @@ pub(super) fn index(summary: &Summary<'_>) -> Result<Vec<u8>, serde_json::Error>
         "invariants": outcome.invariants,
         "checkers_off": summary.root().excuses,
         "datacenters": summary.datacenters.iter().map(datacenter).collect::<Vec<_>>(),
-        "routes": summary.routes,
+        "routes": Vec::from_iter(Route::all(summary).iter().map(Route::json)),
     }))
 }
 
@@ -71,7 +73,7 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
         first::figure(&mut page, &picture);
     }
     within(&mut page, &summary.datacenters);
-    between(&mut page, &summary.routes);
+    between(&mut page, &Route::all(summary));
     page.raw("</header>\n");
     page.element("p class=\"lead\"", &first::unwrapped(&pool.description));
     faults(&mut page, summary.root());
@@ -83,10 +85,10 @@ pub(super) fn page(summary: &Summary<'_>) -> Result<String, ReportError> {
 /// One row for each datacenter, with the worst of its zones.
 fn within(page: &mut Page, datacenters: &[PoolSummary<'_>]) {
     let worst = |pool: &PoolSummary<'_>, measure: Measure| {
-        let zones = pool.writes.iter().flat_map(|it| &it.zones);
-        zones
-            .filter_map(|zone| Some(zone.median_and_worst(measure)?[1]))
-            .max_by_key(|it| it.severity(measure))
+        let (metric, zones) = (of_measure(measure), pool.occurrences(Kind::Zone));
+        let seeds = zones.iter().filter(|it| it.has(metric)).flat_map(|it| it.seeds.clone());
+        let all = Occurrence { kind: "", name: "", index: 0, seeds: seeds.collect() };
+        all.median_and_worst(metric).map(|[_, worst]| zone_cell(worst, measure))
     };
     let is_measured = |it: &Measure| datacenters.iter().any(|pool| worst(pool, *it).is_some());
     let measures: Vec<Measure> = Measure::headlines().filter(is_measured).collect();
@@ -107,10 +109,7 @@ fn within(page: &mut Page, datacenters: &[PoolSummary<'_>]) {
         ));
         page.raw(format_args!("<td><span class=\"tag {class}\">{word}</span></td>"));
         for measure in &measures {
-            page.element(
-                "td",
-                &worst(pool, *measure).map_or("no client".to_owned(), |it| it.cell(*measure)),
-            );
+            page.element("td", worst(pool, *measure).as_deref().unwrap_or("no client"));
         }
         page.raw("</tr>\n");
     }
@@ -122,18 +121,17 @@ fn within(page: &mut Page, datacenters: &[PoolSummary<'_>]) {
     page.raw("</div>\n");
 }
 
-fn between(page: &mut Page, routes: &[RouteFigures]) {
+fn between(page: &mut Page, routes: &[Route<'_>]) {
     if routes.is_empty() {
         return;
     }
     page.element("h2", "Requests to other datacenters");
-    let labels = RouteFigures::LABELS.map(|label| format!("#{label}"));
+    let labels = Route::LABELS.map(|label| format!("#{label}"));
     let head: Vec<&str> =
         std::iter::once("Clients").chain(labels.iter().map(String::as_str)).collect();
-    let row =
-        |route: &RouteFigures| std::iter::once(route.heading()).chain(route.cells()).collect();
+    let row = |route: &Route<'_>| std::iter::once(route.heading()).chain(route.cells()).collect();
     page.table(&head, &routes.iter().map(row).collect::<Vec<_>>());
-    let legend = "Times are the worst of all seeds. A failure is an error, SERVFAIL or the client's timeout. \
+    let legend = "Each figure is the worst of all seeds. A failure is an error, SERVFAIL or the client's timeout. \
                       An outage lasts from a client's first failed request to its next answer.";
     page.element("p class=\"none\"", legend);
 }

@@ -101,7 +101,7 @@ pub(super) fn screen(
     // There is room for one of these above the picture, unless a missed expectation takes it. The others follow the picture.
     let (writes, checks) = (zones::measured(pool), Checks::of(pool));
     let overview = |page: &mut Page| match (writes, &checks) {
-        (Some(writes), _) => zones::screen(page, pool, writes),
+        (Some(_), _) => zones::screen(page, pool),
         (None, Some(checks)) => split_checks::page::list(page, pool, checks),
         (None, None) => tiles(page, pool),
     };
@@ -119,7 +119,7 @@ pub(super) fn screen(
     if writes.is_some() || checks.is_some() {
         tiles(page, pool);
     }
-    writes.into_iter().for_each(|it| zones::requests(page, it));
+    zones::requests(page, pool);
     page.element("p class=\"lead\"", &unwrapped(&scenario.description));
     let setting = format!(
         "Scenario {}: {}, {} s of {} time each{}. Configuration {:016x}.",

@@ -14,6 +14,7 @@ mod axis;
 mod canvas;
 mod caveats;
 mod chart;
+pub mod client_tables;
 mod coordinates;
 mod departures;
 mod events;

@@ -225,6 +225,7 @@ impl<'a> Missed<'a> {
                 impact
                     .reading(it.measure, it.zone.as_deref(), it.subject.as_deref())
                     .sample(it.measure)
+                    .value()
             }
             Subject::Gossip(_) | Subject::Failover(_) | Subject::Objective(_) => {
                 pool.results[seed].verdicts.get(index)?.at.map(seconds)

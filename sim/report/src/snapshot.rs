@@ -8,15 +8,15 @@ use similar::algorithms::{Capture, Compact, Replace, myers};
 use uwasa_core::text::shown;
 use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::metric_table::{
-    BYTE_RATE, EVENT_T100, FAILOVER, FALSE_FAILURES, KNOWN_T100, LEADERS, Metric, RECOVERY, Unit,
-    WRONG_VERDICTS, walk,
+    BYTE_RATE, EVENT_T100, FAILOVER, FALSE_FAILURES, KNOWN_T100, Kind, LEADERS, Metric, RECOVERY,
+    Unit, WRONG_VERDICTS, of_measure, walk,
 };
-use uwasa_sim_engine::results::metrics::impact::Reading;
-use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_sim_engine::results::statistic::{Quantiles, Sample};
 use uwasa_sim_scenario::{Measure, in_zone};
 use uwasa_sim_summary::outcome::{ExpectOutcome, InvariantOutcome, Outcome};
-use uwasa_sim_summary::{PoolSummary, Summary};
+use uwasa_sim_summary::{Occurrence, PoolSummary, Summary};
 
+use crate::client_tables::is_noticed;
 use releases::Release;
 use settings::Settings;
 
@@ -85,16 +85,11 @@ fn invariants(outcome: &Outcome) -> Vec<String> {
 
 fn figures(pool: &PoolSummary<'_>) -> Vec<String> {
     let mut lines = Vec::new();
-    if let Some(writes) = &pool.writes {
+    if pool.writes.is_some() {
         lines.extend(figure("leader failover", pool.over(FAILOVER).quantiles(), Unit::Seconds));
         lines.extend(figure("terms with a leader", pool.over(LEADERS).quantiles(), Unit::Count));
-        for zone in &writes.zones {
-            lines.extend(
-                zone.readings
-                    .iter()
-                    .filter_map(|(measure, all)| of_zone(&zone.name, *measure, all))
-                    .flatten(),
-            );
+        for zone in pool.occurrences(Kind::Zone) {
+            lines.extend(Measure::ALL.iter().filter_map(|it| of_zone(&zone, *it)).flatten());
         }
     }
     lines.extend(slowest("slowest event reaches all nodes", pool, EVENT_T100));
@@ -112,14 +107,16 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<String> {
 }
 
 /// `None`: no seed has anything to report.
-fn of_zone(zone: &str, measure: Measure, readings: &[Reading]) -> Option<Vec<String>> {
-    let (label, unit) = (format!("{}{}", measure.label(), in_zone(zone)), Unit::of(measure));
-    if measure == Measure::FewestInstances {
-        return Some(vec![format!("{label}: {}", readings.iter().map(|it| it.value).min()?)]);
+fn of_zone(zone: &Occurrence<'_>, measure: Measure) -> Option<Vec<String>> {
+    let (label, metric) =
+        (format!("{}{}", measure.label(), in_zone(zone.name)), of_measure(measure));
+    if measure == Measure::FewestInstances && zone.has(metric) {
+        let all = zone.samples(metric).map(|it| it.value().unwrap_or(0.0));
+        return Some(vec![format!("{label}: {}", all.reduce(f64::min)?)]);
     }
-    readings.iter().find(|it| it.value > 0 && !it.is_negligible)?;
-    let over =
-        Quantiles::of(readings.iter().map(|it| (!it.unresolved).then(|| it.number(measure))));
+    zone.seeds.iter().find(|it| is_noticed(it, measure))?;
+    let ended = |it: Sample| it.value().filter(|_| matches!(it, Sample::Is(_)));
+    let (over, unit) = (Quantiles::of(zone.samples(metric).map(ended)), metric.unit);
     if unit == Unit::Share {
         return Some(figure(&label, &over.scaled(100.0), Unit::Percent));
     }

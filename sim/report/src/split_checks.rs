@@ -3,18 +3,18 @@
 pub(super) mod page;
 mod sides;
 
-use uwasa_sim_base::{counted, seconds, sorted};
-use uwasa_sim_engine::results::cut_events::{CutEvent, cut_events};
-use uwasa_sim_engine::results::metric_table::is_repaired;
-use uwasa_sim_engine::results::metrics::{Progress, Split};
-use uwasa_sim_engine::results::statistic::Statistic;
-use uwasa_sim_scenario::Nanos;
+use uwasa_sim_base::{counted, sorted};
+use uwasa_sim_engine::results::metrics::Split;
+use uwasa_sim_engine::results::statistic::{Sample, Statistic};
+use uwasa_sim_engine::results::values::Part;
+use uwasa_sim_scenario::figures::{
+    ALL_SIDES, Kind, SIDE_DELIVERED, SIDE_DETECTED, SIDE_LATE, SIDE_MERGED, SIDE_MOSTLY_DETECTED,
+    SIDE_NOTICED, SIDE_VERDICTS, Subject,
+};
 use uwasa_sim_summary::PoolSummary;
 
-use sides::{SideName, Sides};
+use sides::SideName;
 
-/// An event that is sent so shortly before a repair need not arrive before it.
-const GRACE: Nanos = 2_000_000_000;
 /// Two figures differ if one is so many times the other, and larger by more than [`NEGLIGIBLE`].
 const FACTOR: f64 = 1.5;
 /// In seconds, verdicts or percent.
@@ -60,33 +60,25 @@ impl Checks {
     /// `None`: no run has a split.
     pub(super) fn of(pool: &PoolSummary<'_>) -> Option<Self> {
         let splits = Some(splits(pool)).filter(|it| !it.is_empty())?;
-        let repaired =
-            Vec::from_iter(splits.iter().copied().filter(|it| is_repaired(it, pool.scenario)));
-        // A side that has crashed cannot notice anything.
-        let noticeable = Vec::from_iter(
-            splits.iter().copied().filter(|it| it.has_sides || it.progress.detected.is_some()),
-        );
-        let sides = Sides::of(pool.scenario, &splits);
-        let check = |name, splits: &[&Split], read: fn(&[&Progress]) -> Option<Reading>| Check {
-            name,
-            all: read(&Vec::from_iter(splits.iter().map(|it| &it.progress))),
-            sides: if_different(sides.read(&|rank| read(&sides::progress(splits, rank)))),
+        let (all, names) = (Subject::Side(ALL_SIDES.into()), sides::names(pool.scenario, &splits));
+        let check = |name, read: fn(&PoolSummary<'_>, &Subject) -> Option<Reading>| {
+            let of_side = |(rank, name): (usize, &SideName)| {
+                Some((name.clone(), read(pool, &Subject::side(rank))?))
+            };
+            let sides = if_different(names.iter().enumerate().filter_map(of_side).collect());
+            Check { name, all: read(pool, &all), sides }
         };
-        let detection = times(&mut splits.iter().map(|it| it.progress.detected));
-        let most = times(&mut splits.iter().map(|it| it.mostly_detected));
+        let [detection, most] =
+            [SIDE_DETECTED, SIDE_MOSTLY_DETECTED].map(|it| pool.over_all(&all, it));
         let isolation = pool.outcome.invariants.iter().find(|it| it.name == "isolation");
         let isolation = isolation.filter(|it| it.pass + it.fail > 0);
         Some(Self {
-            kept: check("each side kept its members", &splits, kept),
-            noticed: check("each side noticed the other's absence", &noticeable, noticed),
+            kept: check("each side kept its members", kept),
+            noticed: check("each side noticed the other's absence", noticed),
             mostly_noticed: timed(&most, "splits")
                 .filter(|it| worst(&detection) > FACTOR * it.worst),
             detection,
-            delivered: Check {
-                name: "each side delivered its events",
-                all: delivered_on_all_paths(pool),
-                sides: if_different(sides.read(&|rank| delivered(&sides::events(pool, rank)))),
-            },
+            delivered: check("each side delivered its events", delivered),
             isolated: Check {
                 name: "nothing crossed",
                 all: isolation.map(|it| Reading {
@@ -97,8 +89,8 @@ impl Checks {
                 }),
                 sides: Vec::new(),
             },
-            merged: check("the sides merged after the repair", &repaired, |all| {
-                timed(&times(&mut all.iter().map(|it| it.merged)), "splits")
+            merged: check("the sides merged after the repair", |pool, side| {
+                timed(&pool.over_all(side, SIDE_MERGED), "splits")
             }),
         })
     }
@@ -112,10 +104,6 @@ fn if_different(sides: Vec<(SideName, Reading)>) -> Vec<(SideName, Reading)> {
         })
     };
     if sides.iter().any(|(_, it)| differs(it)) { sides } else { Vec::new() }
-}
-
-fn times(all: &mut dyn Iterator<Item = Option<Nanos>>) -> Statistic {
-    Statistic::of(&mut all.map(|it| it.map(seconds).into()))
 }
 
 fn worst(times: &Statistic) -> f64 {
@@ -135,13 +123,18 @@ pub(super) fn timed(times: &Statistic, cases: &str) -> Option<Reading> {
     })
 }
 
-fn kept(all: &[&Progress]) -> Option<Reading> {
-    let dropped: usize = all.iter().map(|it| it.dropped).sum();
+/// The figures of one side, or of all together, in each split and for each event of all seeds.
+fn cases<'a>(pool: &'a PoolSummary<'_>, side: &'a Subject) -> impl Iterator<Item = &'a Part> {
+    pool.values.iter().flat_map(|it| it.parts(Kind::Side)).filter(move |it| it.subject == *side)
+}
+
+fn kept(pool: &PoolSummary<'_>, side: &Subject) -> Option<Reading> {
+    let dropped: usize = cases(pool, side).map(|it| it.count(SIDE_VERDICTS)).sum();
     let details = match dropped {
         0 => String::new(),
         _ => format!("{} against live ones", counted(dropped, "verdict")),
     };
-    all.first().map(|_| Reading {
+    cases(pool, side).next().map(|_| Reading {
         holds: dropped == 0,
         holds_partly: false,
         details,
@@ -150,47 +143,42 @@ fn kept(all: &[&Progress]) -> Option<Reading> {
 }
 
 /// The time until all pairs had noticed, or else the share of those that had.
-fn noticed(all: &[&Progress]) -> Option<Reading> {
-    let missed = Vec::from_iter(all.iter().filter(|it| it.detected.is_none()));
-    if missed.is_empty() {
-        return timed(&times(&mut all.iter().map(|it| it.detected)), "splits");
+fn noticed(pool: &PoolSummary<'_>, side: &Subject) -> Option<Reading> {
+    let times = pool.over_all(side, SIDE_DETECTED);
+    let (all, missed) = (times.quantiles().seeds, times.quantiles().never);
+    if missed == 0 {
+        return timed(&times, "splits");
     }
-    let shares = sorted(missed.iter().map(|it| it.noticed_percent().unwrap_or(0.0)));
+    let undetected = cases(pool, side).filter(|it| it.sample(SIDE_DETECTED) == Sample::Never);
+    let shares = sorted(undetected.map(|it| it.sample(SIDE_NOTICED).value().unwrap_or(0.0)));
     let (least, most) = (shares[0], shares[shares.len() - 1]);
     let range =
         if least < most { format!("{least:.1} to {most:.1}") } else { format!("{least:.1}") };
-    let details = match all.len() - missed.len() {
+    let details = match all - missed {
         0 => format!("{range} % of the pairs did"),
         whole => {
-            format!("all pairs did in {whole} of {} splits, and {range} % in the others", all.len())
+            format!("all pairs did in {whole} of {all} splits, and {range} % in the others")
         }
     };
-    Some(Reading {
-        holds: false,
-        holds_partly: most > 0.0 || missed.len() < all.len(),
-        details,
-        worst: least,
-    })
+    Some(Reading { holds: false, holds_partly: most > 0.0 || missed < all, details, worst: least })
 }
 
 /// Whether the events that were sent while a link was cut reached all nodes to which they had a path.
 pub(super) fn delivered_on_all_paths(pool: &PoolSummary<'_>) -> Option<Reading> {
-    delivered(&Vec::from_iter(pool.results.iter().flat_map(cut_events)))
+    delivered(pool, &Subject::Side(ALL_SIDES.into()))
 }
 
-fn delivered(events: &[CutEvent<'_>]) -> Option<Reading> {
-    let all = times(&mut events.iter().map(|it| it.time));
-    let is_late = |it: &&CutEvent<'_>| {
-        it.repair.is_some_and(|at| it.time > Some(GRACE.max(at - it.event.sent_at)))
-    };
-    match events.iter().filter(is_late).count() {
+fn delivered(pool: &PoolSummary<'_>, side: &Subject) -> Option<Reading> {
+    let all = pool.over_all(side, SIDE_DELIVERED);
+    let events = all.quantiles().seeds;
+    match cases(pool, side).map(|it| it.count(SIDE_LATE)).sum::<usize>() {
         0 => timed(&all, "events"),
         late => {
             let figures = all.range(3, " s") + &all.lacks("events");
-            let details = format!("{late} of {} only after the repair; {figures}", events.len());
+            let details = format!("{late} of {events} only after the repair; {figures}");
             Some(Reading {
                 holds: false,
-                holds_partly: 2 * (late + all.quantiles().never) < events.len(),
+                holds_partly: 2 * (late + all.quantiles().never) < events,
                 details,
                 worst: worst(&all),
             })

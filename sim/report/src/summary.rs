@@ -6,7 +6,8 @@ use uwasa_sim_engine::check::sample_len;
 use uwasa_sim_engine::results::analytic;
 use uwasa_sim_engine::results::metric_table::{
     self, EVENT_PACKETS, EVENT_RECEIVED, EVENT_T50, EVENT_T95, EVENT_T99, EVENT_T100, FAILOVER,
-    FIRST_SUSPICION, KNOWN_FIRST, KNOWN_T50, KNOWN_T100, Kind, LAST_FAULT, VERDICT,
+    FIRST_SUSPICION, KNOWN_FIRST, KNOWN_T50, KNOWN_T100, Kind, LAST_FAULT, LATENCY_MAX,
+    LATENCY_P50, LATENCY_P90, LATENCY_P99, OF_CLIENTS, REQUESTS, REQUESTS_FAILED, VERDICT,
 };
 use uwasa_sim_engine::results::metrics::impact::{self, Impact, LostLock};
 use uwasa_sim_engine::results::metrics::{
@@ -15,10 +16,10 @@ use uwasa_sim_engine::results::metrics::{
 use uwasa_sim_engine::results::statistic::{Quantiles, Sample};
 use uwasa_sim_engine::results::values::Part;
 use uwasa_sim_scenario::Scenario;
-use uwasa_sim_summary::PoolSummary;
-use uwasa_sim_summary::outcome::RequestFigures;
+use uwasa_sim_summary::{Occurrence, PoolSummary};
 
 use super::Configuration;
+use super::client_tables::request_measure;
 use super::facts::{Facts, places, portable};
 use super::servers::time;
 
@@ -149,8 +150,36 @@ pub fn over_seeds(pool: &PoolSummary<'_>) -> impl Serialize {
         figures: Statistics(pool),
         writes_again_s [if pool.writes.is_some()]: pool.quantiles(FAILOVER).unwrap_or_default(),
         cluster_size: &pool.cluster_size,
-        #[serde(flatten)]
-        writes: &pool.writes,
+        zones [if pool.writes.is_some()]: Vec::from_iter(pool.occurrences(Kind::Zone).into_iter().map(|it| object! {
+            name: it.name,
+            #[serde(flatten)]
+            figures: ZoneStatistics(it),
+        })),
+        requests [if pool.writes.is_some()]: Vec::from_iter(pool.occurrences(Kind::Request).iter().map(|it| object! {
+            measure: request_measure(it.name),
+            count: it.total(REQUESTS),
+            failed: it.total(REQUESTS_FAILED),
+            p50_s: it.over(LATENCY_P50).max,
+            p90_s: it.over(LATENCY_P90).max,
+            p99_s: it.over(LATENCY_P99).max,
+            max_s: it.over(LATENCY_MAX).max,
+        })),
+    }
+}
+
+/// The quantiles of the figures of a zone, by key.
+struct ZoneStatistics<'a>(Occurrence<'a>);
+
+impl Serialize for ZoneStatistics<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(OF_CLIENTS.iter().filter(|it| self.0.has(it)).map(|it| {
+            let figure = object! {
+                #[serde(flatten)]
+                quantiles: self.0.over(it),
+                unresolved: self.0.unresolved(it),
+            };
+            (it.json_key(), figure)
+        }))
     }
 }
 
@@ -176,7 +205,11 @@ fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
         writes: pool.writes.as_ref().and_then(|it| it.seeds.get(index)).map(|it| object! {
             writes_again_s: Vec::from_iter(it.again.iter().map(|time| time.map(seconds))),
             zones: zones(pool.scenario, &it.impact, &Vec::from_iter(values.parts(Kind::Zone))),
-            requests: RequestFigures::all(std::slice::from_ref(it)),
+            requests: Vec::from_iter(values.parts(Kind::Request).map(|it| object! {
+                measure: request_measure(it.subject.words().1),
+                #[serde(flatten)]
+                figures: it,
+            })),
             locks_lost: locks(pool.scenario, &it.impact),
             lock_overlaps: super::overlaps::json(pool.scenario, &it.impact),
         }),
@@ -191,6 +224,11 @@ fn run(pool: &PoolSummary<'_>, index: usize) -> impl Serialize {
         })),
         queries [if !result.queries.is_empty()]: Vec::from_iter(result.queries.iter().map(query)),
         departures: Vec::from_iter(result.departures.iter().zip(values.parts(Kind::Departure)).map(departure)),
+        sides [if values.parts(Kind::Side).next().is_some()]: Vec::from_iter(values.parts(Kind::Side).map(|it| object! {
+            name: it.subject.words().1,
+            #[serde(flatten)]
+            figures: it,
+        })),
         coordinates [if !result.coordinates.is_empty()]: result.coordinates.last().map(rtt_errors),
         verdicts: &result.verdicts,
         notes: &result.notes,

@@ -14,9 +14,10 @@ mod verdict;
 use uwasa_sim_base::{counted, real_time};
 use uwasa_sim_engine::results::mass_failures;
 use uwasa_sim_scenario::format_duration;
-use uwasa_sim_summary::outcome::{Note, Outcome, RouteFigures};
+use uwasa_sim_summary::outcome::{Note, Outcome};
 use uwasa_sim_summary::{Ending, PoolSummary, Summary};
 
+use super::client_tables::Route;
 use super::silence::Silence;
 use super::{caveats, real};
 pub use crate::expectations::brief;
@@ -38,7 +39,7 @@ pub fn of_run(summary: &Summary<'_>, width: usize) -> Vec<Row> {
         rows.extend(invariants::gist(root));
         rows.push(ended(&summary.ending()));
         rows.extend(notes(root));
-        rows.extend(route_lines(&summary.routes).into_iter().map(Row::main));
+        rows.extend(route_lines(&Route::all(summary)).into_iter().map(Row::main));
         rows.push(Row::detail(""));
         if let [only] = &root.results[..] {
             rows.push(Row::detail(labelled("trace hash", format!("{:016x}", only.trace_hash))));
@@ -81,19 +82,22 @@ fn of_datacenter(pool: &PoolSummary<'_>, width: usize) -> Vec<Row> {
     rows
 }
 
-fn route_lines(routes: &[RouteFigures]) -> Vec<String> {
+fn route_lines(routes: &[Route<'_>]) -> Vec<String> {
     if routes.is_empty() {
         return Vec::new();
     }
     let line = |cells: [String; 5]| {
         let cell = |(cell, label): (&String, &str)| format!("  {cell:>0$}", label.len());
-        format!("      {}", cells.iter().zip(RouteFigures::LABELS).map(cell).collect::<String>())
+        format!("      {}", cells.iter().zip(Route::LABELS).map(cell).collect::<String>())
     };
-    let head = [String::new(), line(RouteFigures::LABELS.map(String::from))];
+    let head = [String::new(), line(Route::LABELS.map(String::from))];
     // The figures alone nearly fill 100 columns, so each heading has a line of its own.
     let rows =
         routes.iter().flat_map(|it| [format!("  clients {}", it.heading()), line(it.cells())]);
-    head.into_iter().chain(rows).chain(["  Times are the worst of all seeds.".into()]).collect()
+    head.into_iter()
+        .chain(rows)
+        .chain(["  Times are the worst of all seeds. So is the share of failed requests.".into()])
+        .collect()
 }
 
 /// Summary of one seed, with more detail.

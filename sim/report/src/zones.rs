@@ -4,17 +4,21 @@ use std::collections::BTreeMap;
 
 use uwasa_core::collections::Order as _;
 use uwasa_sim_engine::results::history::locks;
-use uwasa_sim_engine::results::metrics::impact::{LostLock, Outage, Reading};
+use uwasa_sim_engine::results::metrics::impact::{LostLock, Outage};
+use uwasa_sim_engine::results::statistic::Sample;
+use uwasa_sim_engine::results::values::Part;
 use uwasa_sim_engine::results::words::length;
-use uwasa_sim_scenario::{Measure, Scale, Scenario, named};
-use uwasa_sim_summary::PoolSummary;
-use uwasa_sim_summary::outcome::{
-    LONGEST, RequestFigures, WriteFigures, ZoneFigures, host_in_zone,
-};
+use uwasa_sim_scenario::figures::{Kind, of_measure};
+use uwasa_sim_scenario::{Measure, Scenario, named};
+use uwasa_sim_summary::outcome::{LONGEST, WriteFigures, host_in_zone};
+use uwasa_sim_summary::{Occurrence, PoolSummary};
 
 use super::axis::Axis;
 use super::chart::{
     BLUE, Bar, Chart, Fill, Lane, Lanes, ORANGE, PURPLE, SOFT, VERMILLION, row_name,
+};
+use super::client_tables::{
+    REQUEST_LABELS, headlines, is_noticed, request_cells, request_measure, zone_cell, zone_heading,
 };
 use super::figures::Figure;
 use super::markup::{Page, escape};
@@ -37,7 +41,7 @@ const HOLDER_LANES: usize = 8;
 
 /// The figures of a run whose clients write, read, watch, lock or look up.
 pub(super) fn measured<'a>(pool: &'a PoolSummary<'_>) -> Option<&'a WriteFigures> {
-    pool.writes.as_ref().filter(|writes| !writes.zones.is_empty())
+    pool.writes.as_ref().filter(|_| pool.values[0].parts(Kind::Zone).next().is_some())
 }
 
 /// Whether anything breaks in the scenario, or an operator does something to its servers.
@@ -52,26 +56,25 @@ fn locks_lost<'a>(pool: &'a PoolSummary<'_>) -> Option<(u64, &'a [LostLock])> {
 }
 
 /// The table of zones, and the first lost locks.
-pub(super) fn screen(page: &mut Page, pool: &PoolSummary<'_>, writes: &WriteFigures) {
-    let seeds = writes.seeds.len();
+pub(super) fn screen(page: &mut Page, pool: &PoolSummary<'_>) {
+    let (seeds, zones) = (pool.results.len(), pool.occurrences(Kind::Zone));
     page.raw("<div class=\"impact\">\n<div class=\"wide\"><table>\n");
     let over =
         if seeds == 1 { String::new() } else { format!(": median (worst) of {seeds} seeds") };
-    let all = writes.zones.iter().flat_map(|zone| &zone.readings);
-    let mut readings = all.filter(|(it, _)| it.scale() == Scale::Outage).flat_map(|(_, all)| all);
-    let open = if readings.any(|it| it.unresolved && it.value > 0) {
+    let mut all = zones.iter().flat_map(|zone| &zone.seeds).flat_map(|it| &it.cells);
+    let open = if all.any(|it| matches!(it.1, Sample::AtLeast(_))) {
         " ≥ marks one that did not end."
     } else {
         ""
     };
     page.element("caption", &format!("{LONGEST}{over}.{open}"));
     page.raw("<thead><tr><th>What clients saw</th>");
-    writes.zones.iter().for_each(|zone| page.element("th class=\"n\"", &zone.heading()));
+    zones.iter().for_each(|zone| page.element("th class=\"n\"", &zone_heading(zone)));
     page.raw("</tr></thead>\n<tbody>\n");
-    for measure in ZoneFigures::headlines(&writes.zones) {
+    for measure in headlines(&zones) {
         page.raw("<tr>");
         page.element("th scope=\"row\"", measure.label());
-        writes.zones.iter().for_each(|zone| cell(page, zone, measure));
+        zones.iter().for_each(|zone| cell(page, zone, measure));
         page.raw("</tr>\n");
     }
     page.raw("</tbody></table></div>\n");
@@ -93,22 +96,17 @@ pub(super) fn screen(page: &mut Page, pool: &PoolSummary<'_>, writes: &WriteFigu
     page.raw("</div>\n");
 }
 
-fn cell(page: &mut Page, zone: &ZoneFigures, measure: Measure) {
-    let Some([median, worst]) = zone.median_and_worst(measure) else {
+fn cell(page: &mut Page, zone: &Occurrence<'_>, measure: Measure) {
+    let Some([median, worst]) = zone.median_and_worst(of_measure(measure)) else {
         return page.element("td class=\"n none\"", "no client");
     };
-    let is_bad = |it: Reading| {
-        if it.sample(measure).is_none() {
-            true
-        } else if measure == Measure::FewestInstances {
-            it.value == 0
-        } else {
-            it.value > 0 && !it.is_negligible
-        }
+    let is_bad = |it: &Part| {
+        it.sample(of_measure(measure)) == Sample::Never
+            || is_noticed(it, measure) != (measure == Measure::FewestInstances)
     };
     page.raw(if is_bad(worst) { "<td class=\"n hit\">" } else { "<td class=\"n\">" });
     let element = if is_bad(median) { "b" } else { "span" };
-    let [median, worst] = [median, worst].map(|it| it.cell(measure));
+    let [median, worst] = [median, worst].map(|it| zone_cell(it, measure));
     page.element(element, &median);
     if worst != median {
         page.element("small", &format!("({worst})"));
@@ -117,18 +115,17 @@ fn cell(page: &mut Page, zone: &ZoneFigures, measure: Measure) {
 }
 
 /// The failures and the latency of each kind of request.
-pub(super) fn requests(page: &mut Page, writes: &WriteFigures) {
-    if writes.requests.is_empty() {
-        return;
-    }
-    let labels = RequestFigures::LABELS.map(|label| format!("#{label}"));
-    let head = Vec::from_iter(
-        ["Requests after startup, all seeds"].into_iter().chain(labels.iter().map(String::as_str)),
-    );
-    let row = |it: &RequestFigures| {
-        [it.measure.label().to_owned()].into_iter().chain(it.cells()).collect()
+pub(super) fn requests(page: &mut Page, pool: &PoolSummary<'_>) {
+    let row = |it: &Occurrence<'_>| {
+        [request_measure(it.name).label().to_owned()].into_iter().chain(request_cells(it)).collect()
     };
-    page.table(&head, &Vec::from_iter(writes.requests.iter().map(row)));
+    let rows = Vec::from_iter(pool.occurrences(Kind::Request).iter().map(row));
+    let labels = REQUEST_LABELS.map(|label| format!("#{label}"));
+    let title = "Requests after startup: counts of all seeds, times of the worst";
+    let head = Vec::from_iter([title].into_iter().chain(labels.iter().map(String::as_str)));
+    if !rows.is_empty() {
+        page.table(&head, &rows);
+    }
 }
 
 /// The section with all lost locks of the seed that is shown.

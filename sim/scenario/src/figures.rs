@@ -7,7 +7,7 @@
 mod name;
 mod unit;
 
-pub use name::{ANY, Name, Scope, Subject};
+pub use name::{ALL_SIDES, ANY, Name, Scope, Subject};
 pub use unit::Unit;
 
 use crate::Measure;
@@ -23,6 +23,8 @@ pub enum Kind {
     Zone,
     Failover,
     Route,
+    Request,
+    Side,
 }
 
 /// Lists for people show the figure only where their layout names it.
@@ -141,7 +143,10 @@ table! {
         KNOWN_T100: "t100", Seconds, "Time until {} is known to all nodes";
     }
     Moment { MEMBERS_SEEN: "members_seen", Count, "Members that the median node sees at {}", MORE, LEVEL; }
-    Zone { UNRESOLVED: "unresolved", Count, "Figures that are lower bounds or have no sample"; }
+    Zone {
+        UNRESOLVED: "unresolved", Count, "Figures that are lower bounds or have no sample";
+        CLIENTS: "clients", Count, "Clients that write, read, watch or look up", PLACED, LEVEL;
+    }
     Failover { FAILOVER: "writes_again", Seconds, "Time from the loss of a leader to the next write"; }
     Route {
         ROUTE_REQUESTS: "requests", Count, "Requests of {}", MORE;
@@ -150,6 +155,24 @@ table! {
         ROUTE_FAILURE: "slowest_failure", Seconds, "Slowest failure of {}";
         ROUTE_OUTAGE: "outage", Duration, "Longest outage of {}";
         ROUTE_RECOVERY: "recovery", Seconds, "Time from a repair to the next answer of {}";
+        ROUTE_FAILED_SHARE: "failed_share", Share, "Share of failed requests of {}", PLACED;
+    }
+    Request {
+        REQUESTS: "count", Count, "Number of {} requests", PLACED, MORE;
+        REQUESTS_FAILED: "failed", Count, "Failed {} requests", PLACED;
+        LATENCY_P50: "p50", Latency, "Latency of {} requests, median", PLACED;
+        LATENCY_P90: "p90", Latency, "Latency of {} requests, 90th percentile", PLACED;
+        LATENCY_P99: "p99", Latency, "Latency of {} requests, 99th percentile", PLACED;
+        LATENCY_MAX: "max", Latency, "Slowest {} request", PLACED;
+    }
+    Side {
+        SIDE_VERDICTS: "own_side_verdicts", Count, "Verdicts against live members within {}", PLACED;
+        SIDE_DETECTED: "detected", Seconds, "Time until a split is detected by {}", PLACED;
+        SIDE_MOSTLY_DETECTED: "mostly_detected", Seconds, "Time until 99 % of the pairs of {} detect a split", PLACED;
+        SIDE_NOTICED: "noticed", Percent, "Pairs of {} that noticed a split", PLACED, MORE;
+        SIDE_MERGED: "merged", Seconds, "Time from a repair to the merge of {}", PLACED;
+        SIDE_DELIVERED: "delivered", Seconds, "Time until an event of {} reaches all reachable nodes", PLACED;
+        SIDE_LATE: "delivered_late", Count, "An event of {} arrived only after the repair", PLACED;
     }
 }
 
@@ -165,6 +188,11 @@ pub const OF_CLIENTS: &[Metric; Measure::ALL.len()] = &{
     }
     rows
 };
+
+/// The row of [`OF_CLIENTS`] for one measure.
+pub fn of_measure(measure: Measure) -> &'static Metric {
+    OF_CLIENTS.iter().find(|it| it.key == measure.key()).expect("each measure has a row")
+}
 
 /// Every row of the table.
 pub fn all() -> impl Iterator<Item = &'static Metric> {

@@ -1,16 +1,17 @@
-//! Single events, crashes and leaves, each over the seeds in which it happened.
+//! Single events, departures, zones, routes and kinds of requests, each over the seeds that have it.
 
 use std::collections::BTreeMap;
 
-use uwasa_sim_engine::results::statistic::Quantiles;
+use uwasa_core::collections::Order as _;
+use uwasa_sim_engine::results::statistic::{Quantiles, Sample};
 use uwasa_sim_engine::results::values::{Part, Values};
-use uwasa_sim_scenario::figures::{EVENT_RECEIVED, Kind, Metric};
+use uwasa_sim_scenario::figures::{EVENT_RECEIVED, Kind, MORE, Metric};
 
-/// One event or departure, with its figures in each seed that has it.
+/// One subject, with its figures in each seed that has it.
 pub struct Occurrence<'a> {
-    /// `event`, `crash` or `leave`.
+    /// The word before its name in that of a figure, such as `event` or `crash`.
     pub kind: &'static str,
-    /// The name of the event, or the host.
+    /// Its name, or the host that has departed.
     pub name: &'a str,
     /// Its place among all of its kind, from 0.
     pub index: usize,
@@ -46,8 +47,41 @@ impl<'a> Occurrence<'a> {
         self.seeds.iter().flat_map(|it| &it.cells).any(|it| it.0 == EVENT_RECEIVED)
     }
 
+    pub fn samples(&self, metric: &Metric) -> impl Iterator<Item = Sample> {
+        self.seeds.iter().map(move |it| it.sample(metric))
+    }
+
+    pub fn has(&self, metric: &Metric) -> bool {
+        self.samples(metric).any(|it| it != Sample::Absent)
+    }
+
     pub fn over(&self, metric: &Metric) -> Quantiles {
-        Quantiles::of(self.seeds.iter().map(|it| it.sample(metric).value()))
+        Quantiles::of(self.samples(metric).map(Sample::value))
+    }
+
+    /// The sum of a count.
+    pub fn total(&self, metric: &Metric) -> u64 {
+        self.seeds.iter().map(|it| it.count(metric) as u64).sum()
+    }
+
+    /// The number of seeds in which the figure is a lower bound or has no value.
+    pub fn unresolved(&self, metric: &Metric) -> usize {
+        self.samples(metric).filter(|it| matches!(it, Sample::AtLeast(_) | Sample::Never)).count()
+    }
+
+    /// The seeds that have the median and the worst value of a figure; `None`: the subject lacks that figure.
+    pub fn median_and_worst(&self, metric: &'static Metric) -> Option<[&'a Part; 2]> {
+        let rank = |it: &Part| {
+            let (sample, is_outage) = (it.sample(metric), !it.negligible.contains(&metric));
+            // The bits of numbers that are not negative have the same order as the numbers.
+            let value = sample.value().map_or(u64::MAX, f64::to_bits);
+            (is_outage, value, matches!(sample, Sample::AtLeast(_)))
+        };
+        let mut all = self.has(metric).then(|| self.seeds.clone())?;
+        all.order_by_key(|it| rank(it));
+        let last = all.len() - 1;
+        let is_least_worst = metric.is(MORE) && all[last].sample(metric) != Sample::Never;
+        Some([all[last / 2], all[if is_least_worst { 0 } else { last }]])
     }
 }
 

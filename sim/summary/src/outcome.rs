@@ -2,10 +2,7 @@
 //!
 //! Everything but [`Outcome::timing`] depends only on the scenario and its results, so it is the same on every machine.
 
-mod impact;
 mod invariants;
-mod requests;
-mod routes;
 mod size;
 mod words;
 mod writes;
@@ -23,12 +20,9 @@ use uwasa_sim_engine::results::words::figure;
 use uwasa_sim_scenario::invariants::MODEL;
 use uwasa_sim_scenario::{Expect, ExpectKind, FigureBound, Nanos, Scenario};
 
-pub use impact::{LONGEST, ZoneFigures, host_in_zone};
 pub use invariants::{Failure, InvariantOutcome};
-pub use requests::RequestFigures;
-pub use routes::RouteFigures;
 pub use size::{SizeFigures, size_in_words};
-pub use words::{NO_FALSE_FAILURES, WHOLE_AGAIN, expectation_in_words};
+pub use words::{LONGEST, NO_FALSE_FAILURES, WHOLE_AGAIN, expectation_in_words, host_in_zone};
 use writes::Counts;
 pub use writes::WriteFigures;
 

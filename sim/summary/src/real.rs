@@ -179,7 +179,7 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<Figure> {
         let of_seed = |it: &Writes| {
             let is_measured = it.impact.zones.iter().any(|zone| zone.measures.contains(&measure));
             let reading = it.impact.reading(measure, None, None);
-            is_measured.then(|| reading.sample(measure).unwrap_or(f64::INFINITY))
+            is_measured.then(|| reading.sample(measure).value().unwrap_or(f64::INFINITY))
         };
         let quantile = if measure.scale() == Scale::Latency { ", p99 latency" } else { "" };
         add(

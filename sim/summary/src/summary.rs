@@ -20,8 +20,7 @@ use uwasa_sim_scenario::{Command, Objective, Scenario, Source, Spec};
 use super::real::RealRuns;
 use crate::figures::{Collector, Figure, named};
 use crate::outcome::{
-    ExpectOutcome, InvariantOutcome, Outcome, RouteFigures, SizeFigures, Timing, WriteFigures,
-    size_in_words,
+    ExpectOutcome, InvariantOutcome, Outcome, SizeFigures, Timing, WriteFigures, size_in_words,
 };
 use crate::{Ending, Occurrence};
 
@@ -30,7 +29,6 @@ pub struct Summary<'a> {
     pub spec: &'a Spec,
     pub datacenters: Vec<PoolSummary<'a>>,
     pub wan: Option<PoolSummary<'a>>,
-    pub routes: Vec<RouteFigures>,
 }
 
 /// All finished seeds of one datacenter, or of the WAN pool.
@@ -78,9 +76,7 @@ impl<'a> Summary<'a> {
             let shown = pool.shown().filter(|_| pool.scenario.draws_per_seed());
             pool.drawn = shown.and_then(|it| spec.for_seed(it.seed).pools().nth(index).cloned());
         }
-        let of_pool =
-            |it: &PoolSummary<'_>| RouteFigures::all(&spec.datacenters, it.scenario, &it.results);
-        Self { spec, routes: datacenters.iter().flat_map(of_pool).collect(), datacenters, wan }
+        Self { spec, datacenters, wan }
     }
 
     /// For each seed, every sample with its name.
@@ -172,7 +168,7 @@ impl<'a> PoolSummary<'a> {
         let server_peaks = Vec::from_iter(traffic.map(Traffic::peaks));
         let counts = |_, objective: &Objective| {
             let readings = writes.iter().map(|it| it.impact.reading_for(objective));
-            Quantiles::of(readings.map(|it| it.sample(objective.measure)))
+            Quantiles::of(readings.map(|it| it.sample(objective.measure).value()))
         };
         let mut outcome = Outcome::new(scenario, &results, &counts, timing.clone());
         add_traffic_figures(scenario, &server_peaks, &mut outcome.expects);
@@ -253,7 +249,7 @@ impl<'a> PoolSummary<'a> {
         self.values.iter().map(|it| it.count(metric)).sum()
     }
 
-    /// Each event, or each departure.
+    /// Each event, departure, zone, route or kind of request.
     pub fn occurrences(&self, kind: Kind) -> Vec<Occurrence<'_>> {
         Occurrence::all(&self.values, kind)
     }

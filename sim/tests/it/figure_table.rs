@@ -6,6 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use uwasa_sim_engine::results::statistic::Sample;
+use uwasa_sim_engine::results::words::latency;
 use uwasa_sim_engine::run::run;
 use uwasa_sim_report::snapshot::difference;
 use uwasa_sim_scenario::Spec;
@@ -175,6 +176,22 @@ fn the_manual_names_every_figure_and_no_key_is_ambiguous() {
         let prefix = if is_bare { String::new() } else { format!("{:?}", it.kind) };
         assert_eq!(rows.insert((prefix, key), it), None);
     }
+}
+
+#[test]
+fn the_table_of_requests_shows_the_figures_that_a_sweep_has_for_the_same_seeds() {
+    let dir = folder("figure-table-requests");
+    let scenario = "title = 't'\nnodes = 4\nservers = 1\nduration = '3s'\nseeds = 3\nwork = [{ at = '0s', put = 'k' }]";
+    fs::write(dir.join("s.toml"), scenario).expect("a file");
+    let run = said(&dir, "run s.toml --out run");
+    said(&dir, "sweep s.toml --out sweep");
+    let table = fs::read_to_string(dir.join("sweep/table.csv")).expect("a table");
+    let worst = ["p50", "p90", "p99", "max"].map(|key| {
+        let line = table.lines().find(|it| it.starts_with(&format!("request.write.{key},")));
+        latency(line.and_then(|it| it.rsplit(',').next()?.parse().ok()).expect(key))
+    });
+    let cells = worst.map(|it| format!(" {it:>9}")).concat();
+    assert!(run.lines().any(|it| it.ends_with(&cells)), "{cells}: {run}");
 }
 
 fn worst(rest: &str, name: &str) -> Option<f64> {

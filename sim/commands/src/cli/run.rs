@@ -12,6 +12,7 @@ use uwasa_sim_engine::results::{Run, history};
 use uwasa_sim_engine::run;
 use uwasa_sim_engine::run::real::RealScenario;
 use uwasa_sim_report as report;
+use uwasa_sim_report::client_tables::Route;
 use uwasa_sim_report::junit::{Suite, Verdict};
 use uwasa_sim_report::terminal::{Row, Text, Tone, labelled};
 use uwasa_sim_report::{snapshot, terminal};
@@ -425,7 +426,8 @@ fn document(summary: &Summary<'_>) -> serde_json::Result<Value> {
         }
         Ok(run)
     };
-    let Summary { datacenters, wan, routes, .. } = summary;
+    let Summary { datacenters, wan, .. } = summary;
+    let routes = Vec::from_iter(Route::all(summary).iter().map(Route::json));
     let mut run = of_pool(summary.root(), datacenters.iter().find_map(PoolSummary::first_miss))?;
     if wan.is_some() {
         run["ended"] = json!(summary.ending());

@@ -43,7 +43,9 @@ pub fn judge(pools: &mut [(&Scenario, &mut SeedResult)]) {
                 Sample::AtLeast(value) => {
                     format!("≥ {}, and it had not ended", amount(value, name.metric))
                 }
-                Sample::Never if name.metric.kind == Kind::Zone => "no data".into(),
+                Sample::Never if matches!(name.metric.kind, Kind::Zone | Kind::Request) => {
+                    "no data".into()
+                }
                 Sample::Never => "never".into(),
                 Sample::Absent => "not measured: the run has no such figure".into(),
             };

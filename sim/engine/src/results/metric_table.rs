@@ -3,19 +3,23 @@
 use std::collections::BTreeSet;
 
 use uwasa_core::collections::{CollectTree as _, Order as _};
-use uwasa_sim_base::{count, reached, seconds};
+use uwasa_sim_base::{PPM, count, reached, seconds};
 pub use uwasa_sim_scenario::figures::*;
-use uwasa_sim_scenario::{Measure, Nanos, Scenario, Start};
+use uwasa_sim_scenario::{Measure, Nanos, P99, Scenario, Start};
 
 use super::cut_events::{Fate, cut_events, fates};
 use super::metrics::impact::{Impact, Zone};
 use super::metrics::{
-    Departure, EventSpread, QuerySpread, Replies, Route, SeedResult, Split, Standing,
+    Departure, EventSpread, Progress, QuerySpread, Replies, Requests, Route, SeedResult, Split,
+    Standing,
 };
 use super::query_names::{Share, query_names};
 use super::statistic::Sample;
 use super::values::{Part, Values};
 use crate::observer::Protocol;
+
+/// An event that is sent so shortly before a repair need not arrive before it.
+const GRACE: Nanos = 2_000_000_000;
 
 /// The figures of one pool in one run.
 pub fn measure(pool: &Scenario, run: &SeedResult) -> Values {
@@ -42,7 +46,9 @@ pub fn measure(pool: &Scenario, run: &SeedResult) -> Values {
         parts.extend(
             writes.again.iter().map(|it| Part::new(Subject::Pool, &[(FAILOVER, time(*it))])),
         );
+        parts.extend(Measure::ALL.iter().filter_map(|it| of_requests(*it, &writes.impact)));
     }
+    add_sides(&mut parts, pool, run);
     parts.extend(route_names(pool).into_iter().zip(&run.routes).map(of_route));
     Values(parts)
 }
@@ -193,6 +199,39 @@ fn add_splits(own: &mut Part, pool: &Scenario, run: &SeedResult) {
     own.add(UNMERGED, repaired.filter(|it| it.progress.merged.is_none()).count());
 }
 
+/// A part for each split, and for each event that was sent during a cut. Each is followed by the same for its sides.
+fn add_sides(parts: &mut Vec<Part>, pool: &Scenario, run: &SeedResult) {
+    let all = || Subject::Side(ALL_SIDES.into());
+    for split in splits(run) {
+        // A side that has crashed cannot notice anything.
+        let is_noticeable = split.has_sides || split.progress.detected.is_some();
+        let of = |subject, it: &Progress| {
+            let mut part = Part::new(subject, &[(SIDE_VERDICTS, it.dropped.into())]);
+            part.add_some(SIDE_DETECTED, is_noticeable.then(|| time(it.detected)));
+            part.add_some(SIDE_NOTICED, it.noticed_percent().filter(|_| is_noticeable));
+            part.add_some(SIDE_MERGED, is_repaired(split, pool).then(|| time(it.merged)));
+            part
+        };
+        let mut whole = of(all(), &split.progress);
+        whole.add_some(SIDE_MOSTLY_DETECTED, is_noticeable.then(|| time(split.mostly_detected)));
+        parts.push(whole);
+        let sides = split.ranked_sides().into_iter().enumerate();
+        parts.extend(sides.map(|(rank, it)| of(Subject::side(rank), &it.progress)));
+    }
+    for it in cut_events(run) {
+        let sent = it.event.sent_at;
+        let is_late = it.repair.is_some_and(|at| it.time > Some(GRACE.max(at - sent)));
+        let cells = [(SIDE_DELIVERED, time(it.time)), (SIDE_LATE, usize::from(is_late).into())];
+        let split =
+            splits(run).iter().rfind(|it| it.at <= sent && it.healed.is_none_or(|end| sent < end));
+        let rank = split.zip(it.sender).and_then(|(split, sender)| {
+            split.ranked_sides().iter().position(|side| side.hosts.contains(sender))
+        });
+        let subjects = [all()].into_iter().chain(rank.map(Subject::side));
+        parts.extend(subjects.map(|it| Part::new(it, &cells)));
+    }
+}
+
 /// The figures of all events, queries and requests together.
 fn add_work(own: &mut Part, pool: &Scenario, run: &SeedResult) {
     let replied = |kind: fn(&QuerySpread) -> Option<&Replies>| {
@@ -230,11 +269,30 @@ fn of_zone(zone: &Zone, impact: &Impact) -> Part {
         Measure::ALL.iter().zip(OF_CLIENTS).filter(|it| zone.measures.contains(it.0))
     {
         let reading = impact.reading(measure, Some(&zone.name), None);
-        part.add(metric, Sample::from(reading.sample(measure)).unended_if(reading.unresolved));
+        part.add(metric, reading.sample(measure));
+        part.negligible.extend(reading.is_negligible.then_some(metric));
         unresolved += u64::from(reading.unresolved);
     }
     part.add(UNRESOLVED, unresolved);
+    part.add_some(
+        CLIENTS,
+        zone.measures.contains(&Measure::ClientsAffected).then_some(zone.clients),
+    );
     part
+}
+
+/// The requests of all zones that have this latency; `None`: there are none.
+fn of_requests(measure: Measure, impact: &Impact) -> Option<Part> {
+    let subject = Subject::Request(measure.request()?.into());
+    let all = Requests::merged(impact.zones.iter().filter_map(|it| it.requests.get(&measure)));
+    let mut part =
+        Part::new(subject, &[(REQUESTS, all.count.into()), (REQUESTS_FAILED, all.failed.into())]);
+    for (metric, ppm) in
+        [(LATENCY_P50, 500_000), (LATENCY_P90, 900_000), (LATENCY_P99, P99), (LATENCY_MAX, PPM)]
+    {
+        part.add(metric, all.latency(measure, ppm).map(|micros| micros as f64 / 1e6));
+    }
+    (all.count > 0).then_some(part)
 }
 
 /// One for each group of the pool's clients that ask other datacenters.
@@ -260,7 +318,7 @@ fn route_names(pool: &Scenario) -> Vec<String> {
 fn of_route((name, it): (String, &Route)) -> Part {
     // Clients that could never send a request have no failures and no outage, but they were not served either.
     let served = |sample| if it.requests > 0 { sample } else { Sample::Never };
-    let recovery = it.recovery.or((it.failed == 0).then_some(0)).filter(|_| !it.never_recovered);
+    let recovery = it.recovery.or((!it.is_unresolved).then_some(0)).filter(|_| !it.never_recovered);
     let cells = [
         (ROUTE_REQUESTS, it.requests.into()),
         (ROUTE_FAILED, served(it.failed.into())),
@@ -268,6 +326,7 @@ fn of_route((name, it): (String, &Route)) -> Part {
         (ROUTE_FAILURE, served(time(it.slowest_failure.or(Some(0))))),
         (ROUTE_OUTAGE, served(time(Some(it.outage)).unended_if(it.is_unresolved))),
         (ROUTE_RECOVERY, served(time(recovery))),
+        (ROUTE_FAILED_SHARE, served((it.failed as f64 / it.requests as f64).into())),
     ];
     Part::new(Subject::Route(name), &cells)
 }
@@ -299,4 +358,18 @@ fn slowest_merge(pool: &Scenario, run: &SeedResult) -> Option<f64> {
     missed
         .all(|(it, next)| it.healed.is_some_and(|at| next - at <= slowest))
         .then(|| seconds(slowest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_without_a_cut_does_not_make_the_recovery_never() {
+        let recovery = |is_unresolved| {
+            let route = Route { requests: 9, failed: 1, is_unresolved, ..Route::default() };
+            of_route((String::new(), &route)).sample(ROUTE_RECOVERY)
+        };
+        assert_eq!([false, true].map(recovery), [Sample::Is(0.0), Sample::Never]);
+    }
 }

@@ -14,11 +14,13 @@ pub struct Part {
     pub host: String,
     /// A figure that does not apply has no cell, unless released JSON has a `null` for it.
     pub cells: Vec<(&'static Metric, Sample)>,
+    /// The times of a zone that tables show as `none`, because no client would call them an outage.
+    pub negligible: Vec<&'static Metric>,
 }
 
 impl Part {
     pub fn new(subject: Subject, cells: &[(&'static Metric, Sample)]) -> Self {
-        Self { subject, host: String::new(), cells: cells.to_vec() }
+        Self { subject, host: String::new(), cells: cells.to_vec(), negligible: Vec::new() }
     }
 
     pub(super) fn add(&mut self, metric: &'static Metric, sample: impl Into<Sample>) {
@@ -32,6 +34,12 @@ impl Part {
 
     pub fn sample(&self, metric: &Metric) -> Sample {
         self.cells.iter().find(|it| it.0 == metric).map_or(Sample::Absent, |it| it.1)
+    }
+
+    /// The value of a [`Unit::Count`]; 0 if it has none.
+    #[expect(clippy::cast_possible_truncation, reason = "a whole number below 2^53")]
+    pub fn count(&self, metric: &Metric) -> usize {
+        self.sample(metric).value().unwrap_or(0.0) as usize
     }
 
     /// Each figure with its value in JSON, where a count has no fraction.
@@ -76,8 +84,7 @@ impl Values {
     }
 
     /// The value of a [`Unit::Count`].
-    #[expect(clippy::cast_possible_truncation, reason = "a whole number below 2^53")]
     pub fn count(&self, metric: &Metric) -> usize {
-        self.get(metric).unwrap_or(0.0) as usize
+        self.parts(metric.kind).next().map_or(0, |it| it.count(metric))
     }
 }

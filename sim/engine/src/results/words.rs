@@ -2,10 +2,11 @@
 
 use uwasa_core::collections::Order as _;
 use uwasa_core::trace::{MemberState, MemberStatus};
-use uwasa_sim_base::{PPM, trimmed};
+use uwasa_sim_base::trimmed;
 use uwasa_sim_scenario::{Measure, Scale, named, short};
 
-use super::metrics::impact::{HolderStop, LostLock, Reading, SessionCause};
+use super::metrics::impact::{HolderStop, LostLock, SessionCause};
+use super::statistic::Sample;
 
 /// A figure with its unit, or `never`.
 #[must_use]
@@ -43,37 +44,34 @@ pub fn latency(seconds: f64) -> String {
     }
 }
 
-impl Reading {
-    /// `61.2 s`, `≥ 61.2 s`, `4.2 ms`, `2`, `2 of 5`, `0.3 %` or `no data`.
-    pub fn words(self, measure: Measure) -> String {
-        match measure.scale() {
-            _ if self.is_missing => "no data".into(),
-            Scale::Count => self.value.to_string(),
-            Scale::Share if measure == Measure::ClientsAffected => {
-                format!("{} of {}", self.value * self.out_of / u64::from(PPM), self.out_of)
-            }
-            Scale::Share => format!("{} %", trimmed(self.value as f64 / 1e4, 4)),
-            Scale::Latency => latency(self.number(measure)),
-            Scale::Outage if self.unresolved => format!("≥ {}", length(self.value)),
-            Scale::Outage => length(self.value),
+/// `61.2 s`, `≥ 61.2 s`, `4.2 ms`, `2`, `2 of 5`, `0.3 %` or `no data`. `clients` is the number of clients that can be affected.
+pub fn of_clients(measure: Measure, sample: Sample, clients: f64) -> String {
+    let Some(value) = sample.value() else { return "no data".into() };
+    match measure.scale() {
+        Scale::Count => value.to_string(),
+        Scale::Share if measure == Measure::ClientsAffected => {
+            format!("{:.0} of {clients}", value * clients)
         }
-    }
-
-    /// The same for a table, which shows no time where there was no outage.
-    pub fn cell(self, measure: Measure) -> String {
-        if self.is_negligible { "none".into() } else { self.words(measure) }
+        Scale::Share => format!("{} %", trimmed(100.0 * value, 4)),
+        Scale::Latency => latency(value),
+        Scale::Outage if matches!(sample, Sample::AtLeast(_)) => format!("≥ {}", span(value)),
+        Scale::Outage => span(value),
     }
 }
 
 /// A length of time in microseconds, with at least two significant digits from 10 ms on.
 pub fn length(micros: u64) -> String {
-    let decimals = match micros {
-        0 => 0,
-        1..100_000 => 3,
-        100_000..10_000_000 => 2,
+    span(micros as f64 / 1e6)
+}
+
+fn span(seconds: f64) -> String {
+    let decimals = match seconds {
+        0.0 => 0,
+        ..0.1 => 3,
+        0.1..10.0 => 2,
         _ => 1,
     };
-    format!("{:.decimals$} s", micros as f64 / 1e6)
+    format!("{seconds:.decimals$} s")
 }
 
 impl HolderStop {

@@ -7,6 +7,7 @@ use uwasa_sim_summary::Summary;
 
 use crate::axis::Axis;
 use crate::chart::{Bar, Chart, Fill, Lane, Lanes, VERMILLION};
+use crate::client_tables::Route;
 use crate::figures::Figure;
 use crate::flags;
 
@@ -69,6 +70,8 @@ fn rows(summary: &Summary<'_>, index: usize) -> Vec<Row> {
         }
         rows.push((format!("within {}", pool.scenario.name), periods));
     }
-    rows.extend(summary.routes.iter().map(|it| (it.heading(), it.periods[index].clone())));
+    for it in Route::all(summary) {
+        rows.push((it.heading(), it.pool.results[index].routes[it.figures.index].periods.clone()));
+    }
     rows
 }

@@ -1,13 +1,16 @@
 //! What the clients of servers experienced, for the terminal.
 
 use uwasa_sim_base::thousands;
-use uwasa_sim_scenario::figures::{FAILOVER, LEADERS, UNANSWERED, WRITES};
+use uwasa_sim_scenario::figures::{FAILOVER, Kind, LEADERS, UNANSWERED, WRITES, of_measure};
 use uwasa_sim_scenario::{Measure, Scale};
-use uwasa_sim_summary::PoolSummary;
-use uwasa_sim_summary::outcome::{LONGEST, RequestFigures, ZoneFigures, host_in_zone};
+use uwasa_sim_summary::outcome::{LONGEST, host_in_zone};
+use uwasa_sim_summary::{Occurrence, PoolSummary};
 
 use super::figures::{median, times};
 use super::{ROWS_SHOWN, Row, Text, Tone, labelled};
+use crate::client_tables::{
+    REQUEST_LABELS, headlines, is_noticed, request_cells, request_measure, zone_cell, zone_heading,
+};
 
 /// Most zones side by side.
 const COLUMNS: usize = 3;
@@ -15,7 +18,7 @@ const COLUMNS: usize = 3;
 /// The table of zones, the table of requests, and the locks that were lost in the seed that the report shows.
 pub(super) fn by_zone(pool: &PoolSummary<'_>) -> Vec<Row> {
     let Some(writes) = crate::zones::measured(pool) else { return Vec::new() };
-    let mut rows = Vec::from_iter(writes.zones.chunks(COLUMNS).flat_map(table));
+    let mut rows = Vec::from_iter(pool.occurrences(Kind::Zone).chunks(COLUMNS).flat_map(table));
     let legend = match pool.results.len() {
         1 => format!("  {LONGEST}."),
         seeds => format!("  {LONGEST}: median (worst) of {seeds} seeds."),
@@ -30,7 +33,7 @@ pub(super) fn by_zone(pool: &PoolSummary<'_>) -> Vec<Row> {
             .iter()
             .flat_map(|it| &it.objectives)
             .any(|it| it.measure.scale() == Scale::Latency);
-    let requests = requests(&writes.requests, pool.results.len());
+    let requests = requests(&pool.occurrences(Kind::Request), pool.results.len());
     rows.extend(requests.into_iter().map(|it| it.main_if(is_about_latency)));
     rows.extend(locks(pool));
     rows
@@ -70,9 +73,9 @@ fn locks(pool: &PoolSummary<'_>) -> Vec<Row> {
 }
 
 /// A measure is a main row if it is about the availability of requests or instances, or if something went wrong.
-fn is_main(zones: &[ZoneFigures], measure: Measure) -> bool {
+fn is_main(zones: &[Occurrence<'_>], measure: Measure) -> bool {
     use Measure::{DnsFailed, HttpFailed, ReadsUnavailable, WatchesUnavailable, WritesUnavailable};
-    let has_writers = zones.iter().any(|it| it.median_and_worst(WritesUnavailable).is_some());
+    let has_writers = zones.iter().any(|it| it.has(of_measure(WritesUnavailable)));
     let is_basic = matches!(
         measure,
         WritesUnavailable
@@ -81,23 +84,24 @@ fn is_main(zones: &[ZoneFigures], measure: Measure) -> bool {
             | Measure::LocksLost
             | Measure::FewestInstances
     ) || matches!(measure, DnsFailed | HttpFailed) && !has_writers;
-    let mut worst = zones.iter().filter_map(|zone| Some(zone.median_and_worst(measure)?[1]));
-    is_basic
-        || measure != Measure::ClientsAffected
-            && worst.any(|it| it.unresolved || it.value > 0 && !it.is_negligible)
+    let is_bad = |zone: &Occurrence<'_>| {
+        zone.unresolved(of_measure(measure)) > 0
+            || zone.seeds.iter().any(|it| is_noticed(it, measure))
+    };
+    is_basic || measure != Measure::ClientsAffected && zones.iter().any(is_bad)
 }
 
-fn table(zones: &[ZoneFigures]) -> Vec<Row> {
-    let cell = |zone: &ZoneFigures, measure: Measure| match zone
-        .median_and_worst(measure)
-        .map(|both| both.map(|it| it.cell(measure)))
+fn table(zones: &[Occurrence<'_>]) -> Vec<Row> {
+    let cell = |zone: &Occurrence<'_>, measure: Measure| match zone
+        .median_and_worst(of_measure(measure))
+        .map(|both| both.map(|it| zone_cell(it, measure)))
     {
         None => "no client".to_owned(),
         Some([median, worst]) if median == worst => median,
         Some([median, worst]) => format!("{median} ({worst})"),
     };
-    let mut lines = vec![(None, Vec::from_iter(zones.iter().map(ZoneFigures::heading)))];
-    for measure in ZoneFigures::headlines(zones) {
+    let mut lines = vec![(None, Vec::from_iter(zones.iter().map(zone_heading)))];
+    for measure in headlines(zones) {
         lines.push((Some(measure), zones.iter().map(|zone| cell(zone, measure)).collect()));
     }
     // A terminal gets columns that are no wider than their cells.
@@ -117,7 +121,7 @@ fn table(zones: &[ZoneFigures]) -> Vec<Row> {
     lines.iter().map(row).collect()
 }
 
-fn requests(kinds: &[RequestFigures], seeds: usize) -> Vec<Row> {
+fn requests(kinds: &[Occurrence<'_>], seeds: usize) -> Vec<Row> {
     if kinds.is_empty() {
         return Vec::new();
     }
@@ -126,15 +130,20 @@ fn requests(kinds: &[RequestFigures], seeds: usize) -> Vec<Row> {
     };
     let heading =
         if seeds == 1 { "requests after startup" } else { "requests after startup, all seeds" };
-    let heading =
-        Text::toned(Tone::Strong, line(heading, RequestFigures::LABELS.map(String::from)));
-    let rows = kinds.iter().map(|it| Row::main(line(it.measure.label(), it.cells())));
-    [Row::blank(), Row::main(heading)].into_iter().chain(rows).collect()
+    let heading = Text::toned(Tone::Strong, line(heading, REQUEST_LABELS.map(String::from)));
+    let rows =
+        kinds.iter().map(|it| Row::main(line(request_measure(it.name).label(), request_cells(it))));
+    let legend =
+        Text::toned(Tone::Faint, "  The counts are sums, and each time is that of the worst seed.");
+    let legend = (seeds > 1).then(|| Row::main(legend));
+    [Row::blank(), Row::main(heading)].into_iter().chain(rows).chain(legend).collect()
 }
 
 /// Figures of the cluster as a whole.
 pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<Row> {
-    let Some(writes) = &pool.writes else { return Vec::new() };
+    if pool.writes.is_none() {
+        return Vec::new();
+    }
     let [again, acknowledged, unanswered, led] =
         &[FAILOVER, WRITES, UNANSWERED, LEADERS].map(|it| pool.quantiles(it).unwrap_or_default());
     let over = median(pool);
@@ -152,8 +161,7 @@ pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<Row> {
     let leaders = format!("{terms} term{} had a leader{over}", if terms == "1" { "" } else { "s" });
     // An expectation on the failover, or on the waits that it causes, shows it already.
     let is_news = again.seeds > 0 && pool.outcome.expects.is_empty();
-    let has_writers =
-        writes.zones.iter().any(|it| it.median_and_worst(Measure::WritesUnavailable).is_some());
+    let has_writers = pool.over(of_measure(Measure::WritesUnavailable)).quantiles().seeds > 0;
     vec![
         Row::new(is_news, labelled("leader failover", failover)),
         Row::new(has_writers && acknowledged.min == Some(0.0), labelled("writes", written)),

@@ -25,7 +25,7 @@ const NAMES_MAIN: usize = 3;
 
 /// With servers, a scenario is about their clients.
 pub(super) fn is_about_gossip(pool: &PoolSummary<'_>) -> bool {
-    pool.writes.as_ref().is_none_or(|it| it.zones.is_empty())
+    crate::zones::measured(pool).is_none()
 }
 
 fn expects(pool: &PoolSummary<'_>, is_wanted: &dyn Fn(&ExpectKind) -> bool) -> bool {

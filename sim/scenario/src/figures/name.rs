@@ -5,8 +5,10 @@ use std::fmt;
 use super::{Kind, MEMBERS_SEEN, Metric, Unit, of_kind};
 use crate::{NO_REGION, Scenario, in_zone};
 
-/// In place of the name of an event, a query, a zone or a route, it stands for all of them.
+/// In place of the name of a subject, such as an event or a zone, it stands for each of them.
 pub const ANY: &str = "*";
+/// The name of the [`Subject::Side`] that is all sides together.
+pub const ALL_SIDES: &str = "all";
 
 /// The part of a run that a figure belongs to.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -40,9 +42,18 @@ pub enum Subject {
     Zone(String),
     /// `eu.us.put` or `eu.us+asia.dns_failover`; `eu.us.put_2` for a second group of clients of the same kind.
     Route(String),
+    /// A kind of request: `write`, `read`, `watch`, `dns` or `http`.
+    Request(String),
+    /// A side of a split by its rank, where `1` is the smallest, or [`ALL_SIDES`].
+    Side(String),
 }
 
 impl Subject {
+    /// The side of a split that has so many smaller ones.
+    pub fn side(smaller: usize) -> Self {
+        Self::Side((smaller + 1).to_string())
+    }
+
     /// The word before its name in that of a figure, and that name. Either can be empty.
     pub fn words(&self) -> (&'static str, &str) {
         match self {
@@ -54,6 +65,8 @@ impl Subject {
             Self::Moment(at) => ("", at),
             Self::Zone(name) => ("zone", name),
             Self::Route(name) => ("route", name),
+            Self::Request(name) => ("request", name),
+            Self::Side(name) => ("side", name),
         }
     }
 
@@ -83,7 +96,7 @@ impl fmt::Display for Name {
             Kind::Pool | Kind::Failover => write!(out, "{key}"),
             Kind::Moment => write!(out, "{key}.{name}"),
             Kind::Departure => write!(out, "{word}.{key}"),
-            Kind::Event | Kind::Query | Kind::Zone | Kind::Route => {
+            Kind::Event | Kind::Query | Kind::Zone | Kind::Route | Kind::Request | Kind::Side => {
                 write!(out, "{word}.{name}.{key}")
             }
         }
@@ -113,6 +126,8 @@ impl Name {
             "query" => find(Kind::Query, key, Subject::Query(name.into())),
             "zone" => find(Kind::Zone, key, Subject::Zone(name.into())),
             "route" => find(Kind::Route, key, Subject::Route(name.into())),
+            "request" => find(Kind::Request, key, Subject::Request(name.into())),
+            "side" => find(Kind::Side, key, Subject::Side(name.into())),
             _ => (word == MEMBERS_SEEN.key).then(|| (Subject::Moment(rest.into()), MEMBERS_SEEN)),
         }?;
         Some(Self { scope, subject, metric })
@@ -137,7 +152,11 @@ impl Name {
             Kind::Zone => format!("{label}{}", in_zone(name)),
             Kind::Departure => label.replace("{}", &format!("a {word}")),
             Kind::Event | Kind::Query => label.replace("{}", &format!("{word} \"{name}\"")),
-            Kind::Pool | Kind::Failover | Kind::Moment | Kind::Route => label.replace("{}", name),
+            Kind::Side if name == ALL_SIDES => label.replace("{}", "all sides"),
+            Kind::Side => label.replace("{}", &format!("side {name}")),
+            Kind::Pool | Kind::Failover | Kind::Moment | Kind::Route | Kind::Request => {
+                label.replace("{}", name)
+            }
         };
         title[..1].make_ascii_uppercase();
         match &self.scope {

@@ -6,9 +6,9 @@ use super::{Measure, Objective, Scale};
 use crate::named;
 
 impl Measure {
-    /// Its key in JSON, where times end in `_s`.
-    pub fn json_key(self) -> String {
-        format!("{}{}", self.key(), if self.is_time() { "_s" } else { "" })
+    /// Of a latency, the kind of its requests in the names of figures: `write`, `dns`.
+    pub fn request(self) -> Option<&'static str> {
+        self.key().strip_suffix("_latency")
     }
 
     /// The label of its figure.

@@ -3,7 +3,7 @@
 use uwasa_sim_base::{PPM, limit_text, percent, short_seconds};
 use uwasa_sim_engine::results::figure_bounds;
 use uwasa_sim_engine::results::words::{state_word, status_word};
-use uwasa_sim_scenario::{Expect, ExpectKind, NodeIndex, Scenario};
+use uwasa_sim_scenario::{Expect, ExpectKind, NodeIndex, Scenario, named};
 
 /// What it means that a cluster is whole again. `oracle::Whole` looks for the moment.
 pub const WHOLE_AGAIN: &str = "Converged: every live member sees exactly the live members as alive, and none is declared failed later. The time counts from the \
@@ -167,4 +167,16 @@ fn who(scenario: &Scenario, nodes: &[NodeIndex]) -> String {
     }
     let names: Vec<&str> = nodes.iter().map(|node| scenario.node_name(*node)).collect();
     names.join(", ")
+}
+
+/// How to read the times in a table of zones.
+pub const LONGEST: &str = "Each time is the longest uninterrupted period for one client";
+
+/// `host7 (zone a)`, or `host7` in a scenario without regions.
+pub fn host_in_zone(scenario: &Scenario, host: NodeIndex) -> String {
+    let (name, regions) = (scenario.node_label(host), &scenario.network.regions);
+    match scenario.nodes.get(host as usize).filter(|_| regions.len() > 1) {
+        Some(node) => format!("{name} (zone {})", named(&regions[usize::from(node.region)])),
+        None => name,
+    }
 }

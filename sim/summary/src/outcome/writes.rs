@@ -1,6 +1,5 @@
 //! Writes and leader failovers over all seeds, and the expectations about them.
 
-use serde::Serialize;
 use uwasa_sim_base::{seconds, short_seconds, trimmed};
 use uwasa_sim_engine::results::metrics::impact::Impact;
 use uwasa_sim_engine::results::metrics::servers::ServerHistory;
@@ -9,17 +8,11 @@ use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_engine::results::words::latency;
 use uwasa_sim_scenario::{Measure, Objective, Scale, Scenario, WritesAgain};
 
-use super::{ExpectOutcome, RequestFigures, ZoneFigures, tally, times, times_in_words};
+use super::{ExpectOutcome, tally, times, times_in_words};
 
-/// The metrics of servers and their clients, over seeds.
-#[derive(Clone, PartialEq, Debug, Serialize)]
+/// What servers and their clients did in each seed.
 pub struct WriteFigures {
-    /// What the clients in each zone experienced.
-    pub zones: Vec<ZoneFigures>,
-    /// Each kind of request, over all zones and seeds together.
-    pub requests: Vec<RequestFigures>,
-    /// What each seed measured, in the order of the results.
-    #[serde(skip)]
+    /// In the order of the results.
     pub seeds: Vec<Writes>,
 }
 
@@ -28,7 +21,7 @@ impl WriteFigures {
     #[must_use]
     pub fn of(seeds: Vec<Writes>) -> Option<Self> {
         seeds.first()?;
-        Some(Self { zones: ZoneFigures::all(&seeds), requests: RequestFigures::all(&seeds), seeds })
+        Some(Self { seeds })
     }
 
     /// The position of the seed that was worst for clients: by overlaps and lost locks, then by the sum of the times of all zones.
@@ -41,7 +34,7 @@ impl WriteFigures {
             });
             (impact.overlaps.len(), impact.locks_lost.len(), times.sum::<u64>())
         };
-        self.zones.first()?;
+        self.seeds[0].impact.zones.iter().find(|it| !it.measures.is_empty())?;
         (0..self.seeds.len()).rev().max_by_key(|index| harm(&self.seeds[*index].impact))
     }
 

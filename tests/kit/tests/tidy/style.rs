@@ -56,8 +56,9 @@ fn core_does_not_compile_what_stores_or_explains_evidence() {
             if item.starts_with("fn ") && is_cold && !is_inline && !item.contains("<T>(") {
                 violations.push(format!("{}: {item}", source.path));
             }
-            is_inline =
-                is_exempt(&source.path) || line == "#[inline]" || is_inline && line.starts_with("#[");
+            is_inline = is_exempt(&source.path)
+                || line == "#[inline]"
+                || is_inline && line.starts_with("#[");
         }
     }
     assert_none("add #[inline]", violations);

@@ -1,4 +1,4 @@
-//! How a row stores the figures of one event, query, departure, zone or route.
+//! How a row stores the figures of one event, query, departure, zone, route, kind of request or side of a split.
 
 use std::collections::BTreeMap;
 
@@ -63,6 +63,8 @@ impl Entry {
             Kind::Query => Subject::Query(name),
             Kind::Zone => Subject::Zone(name),
             Kind::Route => Subject::Route(name),
+            Kind::Request => Subject::Request(name),
+            Kind::Side => Subject::Side(name),
             Kind::Departure if self.kind == "crash" => Subject::Crash,
             Kind::Departure => Subject::Leave,
             Kind::Pool | Kind::Moment | Kind::Failover => Subject::Pool,

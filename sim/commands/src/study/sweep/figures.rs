@@ -46,7 +46,9 @@ fn weight(Name { metric, .. }: &Name) -> f64 {
     ];
     let is_detail = metric.is(table::PLACED) && !FAMILIES.iter().any(|it| it.contains(metric));
     match metric.kind {
-        Kind::Zone | Kind::Route if metric.key != Measure::ClientsAffected.key() => 3.0,
+        Kind::Zone | Kind::Route if !is_detail && metric.key != Measure::ClientsAffected.key() => {
+            3.0
+        }
         _ if *metric == table::RECOVERY => 2.0,
         _ if *metric == table::WRONG_VERDICTS => 1.6,
         _ if usual.contains(metric) => 1.5,
@@ -58,7 +60,9 @@ fn weight(Name { metric, .. }: &Name) -> f64 {
         | Kind::Moment
         | Kind::Zone
         | Kind::Failover
-        | Kind::Route => 1.0,
+        | Kind::Route
+        | Kind::Request
+        | Kind::Side => 1.0,
     }
 }
 

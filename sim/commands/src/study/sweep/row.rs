@@ -106,6 +106,10 @@ pub(crate) struct PoolRow {
     writes_again_s: Option<Vec<Option<f64>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     zones: Option<Vec<Entry>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    requests: Vec<Entry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    sides: Vec<Entry>,
     /// The figures of the pool, by their keys in JSON.
     #[serde(flatten)]
     figures: BTreeMap<String, Value>,
@@ -164,6 +168,8 @@ impl PoolRow {
             cluster_size: Some(Sizes::of(&run.recovery.cluster_size)),
             writes_again_s: run.writes.as_ref().map(|_| again.collect()),
             zones: run.writes.as_ref().map(|_| entries(Kind::Zone)),
+            requests: entries(Kind::Request),
+            sides: entries(Kind::Side),
             figures: own.map(|(metric, value)| (metric.json_key(), value)).collect(),
         }
     }
@@ -228,6 +234,8 @@ impl PoolRow {
         parts.extend(self.zones.iter().flatten().map(|it| it.part(Kind::Zone)));
         let again = self.writes_again_s.iter().flatten();
         parts.extend(again.map(|it| Part::new(Subject::Pool, &[(FAILOVER, (*it).into())])));
+        parts.extend(self.requests.iter().map(|it| it.part(Kind::Request)));
+        parts.extend(self.sides.iter().map(|it| it.part(Kind::Side)));
         Values(parts)
     }
 

@@ -22,7 +22,7 @@ use super::row::Line;
 use super::{Collector, Figure, Series};
 
 const ROUTES_LEGEND: &str = "A route is `from.to.request`. Each cell is the median (maximum) over the seeds; times are in \
-    seconds. `recovery`: from the end of a cut to the next answer; 0 if no request failed, `never` if no cut ended with one.";
+    seconds. `recovery`: from the end of a cut to the next answer; 0 if no client waited for a repair, `never` if an outage did not end.";
 
 /// The headings of the first column after those that name the point and the datacenter.
 pub(super) const RUNS: &str = "runs";
@@ -144,7 +144,9 @@ impl<'a> Tables<'a> {
                 | Subject::Query(_)
                 | Subject::Crash
                 | Subject::Leave
-                | Subject::Moment(_) => continue,
+                | Subject::Moment(_)
+                | Subject::Request(_)
+                | Subject::Side(_) => continue,
             };
             done.push((scope, subject));
             let pool = match scope {

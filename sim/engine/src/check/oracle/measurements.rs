@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use uwasa_core::collections::Order as _;
 use uwasa_sim_base::NodeSet;
 use uwasa_sim_scenario::{Nanos, NodeIndex};
 
@@ -104,6 +105,15 @@ pub struct Split {
     /// From the start until at most 1 % of the pairs across the parts are listed as alive. Gossip misses a few, which then wait
     /// for push/pull.
     pub mostly_detected: Option<Nanos>,
+}
+
+impl Split {
+    /// Its sides, the smallest first. That order says which sides of different splits are the same side.
+    pub fn ranked_sides(&self) -> Vec<&Side> {
+        let mut sides = Vec::from_iter(&self.sides);
+        sides.order_by_key(|it| (it.hosts.len(), it.first));
+        sides
+    }
 }
 
 /// One part of a [`Split`].

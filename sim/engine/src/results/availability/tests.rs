@@ -123,7 +123,7 @@ fn a_figure_without_a_result_has_no_sample() {
     let refused = || CallResult::Error("No cluster leader".into());
     let found =
         impact(vec![write(1, (1, 1), refused()), dns(2, None), write(1, (3, 3), refused())]);
-    let sample = |measure, zone| found.reading(measure, Some(zone), None).sample(measure);
+    let sample = |measure, zone| found.reading(measure, Some(zone), None).sample(measure).value();
     assert_eq!(sample(Measure::RequestsFailed, "a"), Some(1.0), "the startup never ended");
     for measure in [Measure::WriteLatency, Measure::DnsDead, Measure::LocksLost] {
         assert_eq!(sample(measure, "a"), None, "{measure:?}");

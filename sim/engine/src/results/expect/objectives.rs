@@ -4,6 +4,7 @@ use uwasa_sim_scenario::{Measure, Objective};
 
 use crate::results::metrics::Verdict;
 use crate::results::metrics::impact::Impact;
+use crate::results::words::of_clients;
 
 /// An outage that has not ended misses every upper bound, because its length is unknown. A figure without a sample misses all bounds.
 pub(super) fn judge(objective: &Objective, impact: &Impact) -> Verdict {
@@ -14,7 +15,7 @@ pub(super) fn judge(objective: &Objective, impact: &Impact) -> Verdict {
         && at_least.is_none_or(|bound| value >= bound)
         && at_most.is_none_or(|bound| value <= bound && !reading.unresolved);
     let is_of_locks = matches!(measure, Measure::LocksLost | Measure::LockHandover);
-    let mut measured = reading.words(*measure);
+    let mut measured = of_clients(*measure, reading.sample(*measure), reading.out_of as f64);
     if reading.is_missing {
         measured =
             if is_of_locks { "no lock was ever acquired" } else { "no request was measured" }

@@ -7,6 +7,7 @@ use uwasa_sim_base::PPM;
 use uwasa_sim_scenario::{Measure, NodeIndex, Objective, P99, Scale};
 
 use super::Requests;
+use crate::results::statistic::Sample;
 
 /// An outage of fewer microseconds is shown as none, and its client does not count as affected.
 const NEGLIGIBLE: u64 = 100_000;
@@ -179,7 +180,7 @@ pub struct Reading {
     /// Of a share, the size of the whole.
     pub(crate) out_of: u64,
     /// Nothing happened that clients would call an outage.
-    pub is_negligible: bool,
+    pub(crate) is_negligible: bool,
 }
 
 impl Impact {
@@ -310,20 +311,9 @@ impl Reading {
         Self { value: (part * u64::from(PPM)).div_ceil(out_of), out_of, ..Self::default() }
     }
 
-    /// Orders readings from the best to the worst.
-    pub fn severity(self, measure: Measure) -> (bool, u64, bool) {
-        let value = if measure == Measure::FewestInstances { !self.value } else { self.value };
-        (!self.is_negligible, if self.is_missing { u64::MAX } else { value }, self.unresolved)
-    }
-
-    /// [`Self::number`], or `None` if nothing was measured. Such a run must rank as the worst, and not as zero.
-    #[must_use]
-    pub fn sample(self, measure: Measure) -> Option<f64> {
-        (!self.is_missing).then(|| self.number(measure))
-    }
-
-    /// In seconds, as a count, or from 0 to 1.
-    pub fn number(self, measure: Measure) -> f64 {
-        self.value as f64 / if measure.is_count() { 1.0 } else { 1e6 }
+    /// In seconds, as a count, or from 0 to 1. A run in which nothing was measured must rank as the worst, and not as zero.
+    pub fn sample(self, measure: Measure) -> Sample {
+        let number = self.value as f64 / if measure.is_count() { 1.0 } else { 1e6 };
+        Sample::from((!self.is_missing).then_some(number)).unended_if(self.unresolved)
     }
 }
