@@ -41,9 +41,7 @@ fn run(
     let sets: Vec<_> = sets.iter().map(ToString::to_string).collect();
     let configured = WHOLE.config_files().and(&config)?.load(scenario, &sets)?;
     let (settings, spec) = (configured.settings(), configured.spec);
-    for note in
-        spec.retired_keys_note().into_iter().chain(spec.caveats().into_iter().map(|it| it.text))
-    {
+    if let Some(note) = spec.retired_keys_note() {
         eprintln!("{note}");
     }
     let seeds = &spec.root().seeds;

@@ -30,6 +30,7 @@ pub(super) fn index(summary: &Summary<'_>) -> Result<Vec<u8>, serde_json::Error>
         "scenario": {"name": pool.name, "title": pool.title, "file": portable(pool), "config_hash": outcome.config_hash},
         "ended": summary.ending(),
         "met": outcome.met,
+        "caveats": Vec::from_iter(super::caveats::of(summary)),
         "seeds": outcome.seeds,
         "invariants": outcome.invariants,
         "checkers_off": summary.root().excuses,

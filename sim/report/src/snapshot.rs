@@ -36,6 +36,7 @@ pub fn text(summary: &Summary<'_>) -> String {
         format!("{SCENARIO}{}", outcome.scenario),
         format!("  verdict: {verdict} over {}", counted(outcome.seeds.len(), "seed")),
     ];
+    lines.extend(crate::caveats::of(summary).map(|it| format!("  caution: {}", it.text)));
     lines.push(format!("  ended: {}", summary.ending().state()));
     lines.extend(invariants(outcome).iter().map(|line| format!("  {line}")));
     lines.extend(

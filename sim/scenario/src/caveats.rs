@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use uwasa_core::config::StateRules;
-use uwasa_sim_base::grouped;
+use uwasa_sim_base::{csv, grouped};
 
 use crate::{Scenario, Spec, sides};
 
@@ -33,6 +33,14 @@ pub enum Topic {
 }
 
 impl Caveat {
+    /// The last column of a CSV file, which has it only if there are caveats.
+    pub const COLUMN: &str = "caution";
+
+    /// The cell in that column.
+    pub fn cell<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
+        csv::text(&Vec::from_iter(all.into_iter().map(|it| it.gist.as_str())).join("; "))
+    }
+
     /// Adds those of another point of a study. Of each topic, only the largest stays.
     pub fn merge(all: &mut Vec<Self>, more: Vec<Self>) {
         for new in more {

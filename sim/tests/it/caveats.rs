@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use uwasa_sim_report::snapshot::difference;
 use uwasa_sim_scenario::Spec;
 
 use crate::harness;
@@ -31,6 +32,8 @@ fn hosts_on_no_side_and_a_load_without_cpu_time_are_named_in_every_output() {
          expect = [{ no_false_failures = true }]",
     );
     let run = said(&dir, 0, "run s.toml --junit j.xml");
+    let tuned = said(&dir, 0, "tune s.toml --vary suspicion_mult=5 --confirm 2 --quiet");
+    said(&dir, 0, "run s.toml --no-report --snapshot s.snap --bless");
     let read = |file: &str| std::fs::read_to_string(dir.join(file)).expect(file);
     for (output, says_whose_agent) in [
         (run.lines().last().expect("a verdict").to_owned(), false),
@@ -45,13 +48,35 @@ fn hosts_on_no_side_and_a_load_without_cpu_time_are_named_in_every_output() {
         (said(&dir, 0, "merge sweep --out merged"), false),
         (read("merged/report.html"), true),
         (said(&dir, 0, "compare s.toml --set-a work[0].rate=100 --no-report"), true),
-        (said(&dir, 0, "tune s.toml --vary suspicion_mult=5 --confirm 2"), true),
+        (tuned.lines().last().expect("a verdict").to_owned(), false),
+        (tuned, true),
+        (read("reports/tune/tune.json"), false),
+        (read("reports/tune/report.html").split("</header>").next().expect("a page").into(), false),
+        (read("reports/s/seeds.csv"), false),
+        (read("merged/results.jsonl"), false),
+        (read("merged/table.csv"), false),
+        (read("merged/table.md"), false),
+        (read("s.snap"), false),
+        (uwasa_sim::snapshot(dir.join("s.toml"), &[], &[]).expect("a run"), false),
     ] {
         for part in ["host3..host6 are on no side", "5,000 writes a second", "no CPU time"] {
             assert!(output.contains(part), "{part}: {output}");
         }
         assert!(!says_whose_agent || output.contains("on Uwasa"), "{output}");
     }
+    let table = read("merged/table.csv");
+    let mut light = table.lines().filter(|it| it.starts_with("100,")).peekable();
+    assert!(light.peek().is_some() && light.all(|it| !it.contains("CPU")), "{table}");
+}
+
+#[test]
+fn a_caution_does_not_fail_a_snapshot_that_has_none() {
+    let with = include_str!("../formats/snapshot-caution.snap");
+    let without =
+        String::from_iter(with.split_inclusive('\n').filter(|it| !it.contains("caution:")));
+    let found = difference(&without, with);
+    assert_eq!((found.lines.len(), found.notes.len()), (0, 1));
+    assert!(!difference(with, &without).lines.is_empty());
 }
 
 #[test]

@@ -151,6 +151,7 @@ fn stored_sweeps_are_merged_without_a_change() {
     // The second has a split and a query, whose figures were added to format 1. The third adds expectations and an
     // outage without an end. The fourth adds a lower limit, a figure that was never reached, and a warning. The fifth
     // adds the command that repeats the sweep. The sixth is as release 0.2.0 writes it. The seventh adds the end state.
+    // The eighth adds caveats, and the figures of requests and of the sides of a split.
     [
         "sweep-1",
         "sweep-0.1.6",
@@ -159,6 +160,7 @@ fn stored_sweeps_are_merged_without_a_change() {
         "sweep-rerun",
         "sweep-0.2.0",
         "sweep-0.3.0",
+        "sweep-caveats",
     ]
     .into_iter()
     .for_each(merges_without_a_change);

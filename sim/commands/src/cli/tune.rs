@@ -166,8 +166,7 @@ fn answer(
     }
     remarks.extend(stop.load(Ordering::Relaxed).then(|| "The search was interrupted.".into()));
     remarks.extend(spec.root().bytes_note().map(|_| "Bytes are estimated from a sample.".into()));
-    remarks.extend(spec.caveats().into_iter().map(|it| it.text));
-    let tuning = Tuning { question, found, remarks };
+    let tuning = Tuning { question, found, remarks, caveats: spec.caveats() };
     let written = write(&tuning, &args.typed.rerun(question), &args.out);
     let out = written.is_ok().then_some(args.out.as_path());
     console.rows(rows::rows(&tuning, out, args.verbose), args.verbose);

@@ -3,8 +3,9 @@
 use uwasa_sim_scenario::invariants::MODEL;
 use uwasa_sim_summary::outcome::NO_FALSE_FAILURES;
 
-/// The beginnings of the lines that 0.1.4, 0.1.5, 0.1.6 and 0.3.0 have added.
-const ADDED: [&[&str]; 4] = [
+/// The beginnings of the lines that 0.1.4, 0.1.5, 0.1.6 and 0.3.0 have added. A file without a caution is not failed by
+/// one, whichever release wrote it.
+const ADDED: [&[&str]; 5] = [
     &[
         "flaps:",
         "member events per node:",
@@ -28,6 +29,7 @@ const ADDED: [&[&str]; 4] = [
         "deepest queue:",
         "failed members listed:",
     ],
+    &["caution:"],
 ];
 /// 0.1.4 had this line only for some splits.
 const NEVER_DETECTED: &str = "split detected: never";

@@ -17,7 +17,9 @@ const UNCHANGED_MAX: usize = 4;
 pub(super) fn rows(tuning: &Tuning<'_>, out: Option<&Path>, verbose: bool) -> Vec<Row> {
     let mut rows = answer(tuning, verbose);
     rows.extend(out.into_iter().flat_map(|it| files(tuning, it)));
-    rows.push(Row::main(Text::toned(tone(tuning.standing()), format!("{}.", tuning.verdict()))));
+    let caveats = String::from_iter(tuning.caveats.iter().map(|it| format!("; {}", it.gist)));
+    let verdict = Text::toned(tone(tuning.standing()), format!("{}{caveats}.", tuning.verdict()));
+    rows.push(Row::main(verdict));
     rows
 }
 

@@ -16,7 +16,7 @@ use uwasa_sim_scenario::figures::{
     PROBES_FAILED, RECOVERY, REFUTATIONS, RTT_ERROR, SUSPICIONS, Scope, Subject, VERDICT,
     WITHOUT_LEADER, WRONG_VERDICTS, of_kind,
 };
-use uwasa_sim_scenario::{Scenario, Spec};
+use uwasa_sim_scenario::{Caveat, Scenario, Spec};
 use uwasa_sim_summary::figures::named;
 
 use super::convergence::Curve;
@@ -73,6 +73,9 @@ pub(crate) struct RunRow {
     /// One for each of the root's verdicts. Rows of releases up to 0.1.6 have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) expectations: Vec<Expectation>,
+    /// What limits the meaning of the verdicts. Rows of releases up to 0.2.0 have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) caveats: Vec<Caveat>,
     /// Only rows of 0.1.7 have it. It says that all seeds shared the faults which the scenario left to chance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) warning: Option<String>,
@@ -131,6 +134,7 @@ impl RunRow {
             datacenters: rows.collect(),
             routes,
             expectations: Expectation::all(spec, run),
+            caveats: spec.caveats(),
             warning: None,
         }
     }

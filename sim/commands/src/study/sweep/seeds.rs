@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uwasa_sim_base::csv;
 use uwasa_sim_engine::results::statistic::Sample;
+use uwasa_sim_scenario::Caveat;
 use uwasa_sim_scenario::figures::{ANY, Kind, MORE, Name, Subject, Unit};
 use uwasa_sim_summary::Summary;
 
@@ -30,10 +31,16 @@ pub(crate) fn seeds_csv(summary: &Summary<'_>) -> String {
         }
         lines.push(cells);
     }
-    let mut file = headings.join(",") + "\n";
+    let pools = summary.datacenters.iter().chain(&summary.wan);
+    let caveats = Vec::from_iter(pools.flat_map(|it| &it.outcome.caveats));
+    let (heading, caution) = match caveats[..] {
+        [] => Default::default(),
+        _ => (format!(",{}", Caveat::COLUMN), format!(",{}", Caveat::cell(caveats))),
+    };
+    let mut file = headings.join(",") + &heading + "\n";
     for mut cells in lines {
         cells.resize(headings.len(), String::new());
-        file += &(cells.join(",") + "\n");
+        file += &(cells.join(",") + &caution + "\n");
     }
     file
 }

@@ -152,6 +152,7 @@ impl Store {
         csv.write(tables.end_point())?;
         let (table, maps) = (tables.markdown(), tables.maps_markdown());
         let mut markdown = Draft::new(&self.dir, MARKDOWN)?;
+        markdown.write(tables.cautions_markdown())?;
         markdown.write(&table)?;
         markdown.write(&maps)?;
         let table = maps.strip_prefix('\n').map_or(table, str::to_owned);

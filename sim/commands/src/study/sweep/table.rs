@@ -8,6 +8,7 @@ use uwasa_sim_engine::results::metric_table::{
 use uwasa_sim_engine::results::statistic::Quantiles;
 use uwasa_sim_engine::results::statistic::Statistic;
 use uwasa_sim_engine::results::words::figure;
+use uwasa_sim_scenario::Caveat;
 use uwasa_sim_summary::outcome::{LONGEST, WHOLE_AGAIN};
 
 use super::charts::Score;
@@ -41,6 +42,8 @@ pub(super) struct Tables<'a> {
     point: usize,
     runs: usize,
     samples: Collector,
+    /// Those of the current point.
+    caveats: Vec<Caveat>,
     pools: Vec<TableRow>,
     zones: Vec<TableRow>,
     routes: Vec<TableRow>,
@@ -63,6 +66,7 @@ impl<'a> Tables<'a> {
             point: 0,
             runs: 0,
             samples,
+            caveats: Vec::new(),
             pools,
             zones,
             routes,
@@ -85,7 +89,20 @@ impl<'a> Tables<'a> {
     pub(super) fn head(&self) -> String {
         let axes: String =
             self.manifest.grid.0.iter().map(|axis| format!("{},", csv::text(&axis.key))).collect();
-        format!("{axes}figure,samples,never,min,median,p90,p99,max\n")
+        format!(
+            "{axes}figure,samples,never,min,median,p90,p99,max{}\n",
+            self.caution(Caveat::COLUMN)
+        )
+    }
+
+    /// The last cell of a CSV line with its comma; empty if no point of the sweep has a caveat.
+    fn caution(&self, cell: &str) -> String {
+        if self.manifest.caveats.is_empty() { String::new() } else { format!(",{cell}") }
+    }
+
+    /// The paragraphs at the top of `table.md`.
+    pub(super) fn cautions_markdown(&self) -> String {
+        self.manifest.caveats.iter().map(|it| format!("**Caution:** {}\n\n", it.text)).collect()
     }
 
     /// Adds a run. If it starts another point, returns the CSV lines of the previous one.
@@ -99,6 +116,7 @@ impl<'a> Tables<'a> {
         self.convergence.add(&line.curves, line.has_events());
         self.overview.warning = self.overview.warning.take().or_else(|| line.run.warning.clone());
         self.samples.add_run(&samples);
+        Caveat::merge(&mut self.caveats, line.run.caveats.clone());
         before
     }
 
@@ -120,12 +138,19 @@ impl<'a> Tables<'a> {
         let point = self.manifest.grid.point(self.point);
         let axes: String =
             point.0.iter().map(|(_, value)| format!("{},", csv::written(value))).collect();
+        let caveats = std::mem::take(&mut self.caveats);
+        let caution = self.caution(&Caveat::cell(&caveats));
         let line = |Series { name, samples, .. }| {
             let it = Quantiles::of(samples);
             let cells = [it.min, it.median, it.p90, it.p99, it.max]
                 .map(|value| value.map_or_else(String::new, |value| value.to_string()))
                 .join(",");
-            format!("{axes}{},{},{},{cells}\n", csv::text(&name.to_string()), it.seeds, it.never)
+            format!(
+                "{axes}{},{},{},{cells}{caution}\n",
+                csv::text(&name.to_string()),
+                it.seeds,
+                it.never
+            )
         };
         all.into_iter().map(line).collect()
     }

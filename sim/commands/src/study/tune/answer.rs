@@ -4,6 +4,7 @@ use serde::Serialize;
 use uwasa_core::collections::Order as _;
 use uwasa_sim_base::counted;
 use uwasa_sim_engine::results::metric_table::FALSE_FAILED;
+use uwasa_sim_scenario::Caveat;
 use uwasa_sim_summary::Ending;
 
 use super::Question;
@@ -22,6 +23,8 @@ pub(crate) struct Tuning<'a> {
     pub(crate) found: Found,
     /// What else the user should know about the search.
     pub(crate) remarks: Vec<String>,
+    /// What limits the meaning of the verdict.
+    pub(crate) caveats: Vec<Caveat>,
 }
 
 /// The verdict on a goal, or on the whole search.
@@ -119,8 +122,9 @@ impl Tuning<'_> {
 
     /// What the user must know before relying on the result.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        let others = [self.unanswered(), self.caveat(), self.advice()].into_iter().flatten();
-        self.evictions().into_iter().chain(others).collect()
+        let others = [self.unanswered(), self.inexpressible(), self.advice()].into_iter().flatten();
+        let caveats = self.caveats.iter().map(|it| it.text.clone());
+        caveats.chain(self.evictions()).chain(others).collect()
     }
 
     /// Says that the chosen settings leave clients without answers, which no expectation of the scenario forbids.
@@ -201,7 +205,7 @@ impl Tuning<'_> {
     }
 
     /// Names the simulated settings that the agent's file cannot express.
-    fn caveat(&self) -> Option<String> {
+    fn inexpressible(&self) -> Option<String> {
         let configuration = self.configuration()?;
         let (_, lacking) = configuration.file();
         (!lacking.is_empty()).then(|| {

@@ -95,6 +95,7 @@ fn document(tuning: &Tuning<'_>) -> Json {
         "nodes": question.subject.spec.members_len(),
         "agent": question.configuration.agent.name(),
         "standing": tuning.standing(),
+        "caveats": tuning.caveats,
         "runs": found.runs,
         "varied": Json::from_iter(question.space.knobs.iter().map(|it| it.key.as_str())),
         "chosen": found.chosen.map(|_| candidate(tuning.best())),

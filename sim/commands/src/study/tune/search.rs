@@ -520,7 +520,8 @@ mod tests {
             proof: None,
         };
         let found = search(&question, 1, &Progress::default()).unwrap();
-        let tuning = Tuning { question: &question, found, remarks: Vec::new() };
+        let tuning =
+            Tuning { question: &question, found, remarks: Vec::new(), caveats: Vec::new() };
         assert!(tuning.verdict().ends_with("1 candidate had too few runs to tell"));
         assert!(tuning.configuration().is_none() && tuning.conflict_words().is_empty());
         assert_eq!(tuning.nearest()[0].0, "the scenario's own settings");
