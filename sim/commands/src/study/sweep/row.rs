@@ -16,7 +16,7 @@ use uwasa_sim_scenario::figures::{
     PROBES_FAILED, RECOVERY, REFUTATIONS, RTT_ERROR, SUSPICIONS, Scope, Subject, VERDICT,
     WITHOUT_LEADER, WRONG_VERDICTS, of_kind,
 };
-use uwasa_sim_scenario::{Scenario, Spec};
+use uwasa_sim_scenario::{Caveat, Scenario, Spec};
 use uwasa_sim_summary::figures::named;
 
 use super::convergence::Curve;
@@ -73,6 +73,9 @@ pub(crate) struct RunRow {
     /// One for each of the root's verdicts. Rows of releases up to 0.1.6 have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) expectations: Vec<Expectation>,
+    /// What limits the meaning of the verdicts. Rows of releases up to 0.2.0 have none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) caveats: Vec<Caveat>,
     /// Only rows of 0.1.7 have it. It says that all seeds shared the faults which the scenario left to chance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) warning: Option<String>,
@@ -106,6 +109,10 @@ pub(crate) struct PoolRow {
     writes_again_s: Option<Vec<Option<f64>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     zones: Option<Vec<Entry>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    requests: Vec<Entry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    sides: Vec<Entry>,
     /// The figures of the pool, by their keys in JSON.
     #[serde(flatten)]
     figures: BTreeMap<String, Value>,
@@ -127,6 +134,7 @@ impl RunRow {
             datacenters: rows.collect(),
             routes,
             expectations: Expectation::all(spec, run),
+            caveats: spec.caveats(),
             warning: None,
         }
     }
@@ -164,6 +172,8 @@ impl PoolRow {
             cluster_size: Some(Sizes::of(&run.recovery.cluster_size)),
             writes_again_s: run.writes.as_ref().map(|_| again.collect()),
             zones: run.writes.as_ref().map(|_| entries(Kind::Zone)),
+            requests: entries(Kind::Request),
+            sides: entries(Kind::Side),
             figures: own.map(|(metric, value)| (metric.json_key(), value)).collect(),
         }
     }
@@ -228,6 +238,8 @@ impl PoolRow {
         parts.extend(self.zones.iter().flatten().map(|it| it.part(Kind::Zone)));
         let again = self.writes_again_s.iter().flatten();
         parts.extend(again.map(|it| Part::new(Subject::Pool, &[(FAILOVER, (*it).into())])));
+        parts.extend(self.requests.iter().map(|it| it.part(Kind::Request)));
+        parts.extend(self.sides.iter().map(|it| it.part(Kind::Side)));
         Values(parts)
     }
 
