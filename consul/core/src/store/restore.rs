@@ -143,6 +143,9 @@ impl Store {
                     // Lock delays use the cluster time of the backup, and guard against lock holders of that time.
                     snapshot.lock_delays.clear();
                     snapshot.staged = None;
+                    // Most of a backup is usually still in the state. A second copy would double the process for good, because the
+                    // allocator of glibc does not return the freed state, which lies below the restored one, to the system.
+                    snapshot.keys.share_values(&self.keys.rows);
                     staged.highest = staged.highest.max(snapshot.highest_index());
                     staged.rows.load(snapshot);
                     (staged.chunks, staged.at) = (number + 1, at);

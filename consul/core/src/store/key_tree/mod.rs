@@ -17,7 +17,7 @@ use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Row;
-use node::{Child, LEAF_MAX, Leaf, Node, child_for};
+use node::{Child, LEAF_MAX, Leaf, Node, PACKED_BYTES_MAX, child_for};
 
 /// What a key takes beside its bytes and those of its value: the row, and its share of the nodes and of the allocator's waste.
 const ROW_BYTES: u64 = 176;
@@ -160,6 +160,20 @@ impl<V: Value> KeyTree<V> {
             *root = children.remove(0).node;
         }
         result
+    }
+}
+
+impl KeyTree<Row> {
+    /// Uses the allocations of `other` for the long values that it has too. Short values are packed into their leaves.
+    pub(super) fn share_values(&mut self, other: &Self) {
+        let shared = |(key, row): (&Bytes, &Row)| {
+            let known = other.get(key).filter(|known| known.value == row.value)?;
+            Some((key.clone(), Row { value: known.value.clone(), ..row.clone() }))
+        };
+        let long = self.iter().filter(|(_, row)| row.value.len() > PACKED_BYTES_MAX);
+        for (key, row) in long.filter_map(shared).collect::<Vec<_>>() {
+            self.insert(&key, row);
+        }
     }
 }
 

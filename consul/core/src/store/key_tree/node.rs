@@ -13,7 +13,7 @@ const BRANCH_MAX: usize = 16;
 /// A smaller node is merged with its neighbour, so only the root can be empty.
 const NODE_MIN: usize = 6;
 /// A longer key or value keeps its own allocation.
-const PACKED_BYTES_MAX: usize = 256;
+pub(super) const PACKED_BYTES_MAX: usize = 256;
 /// A leaf is packed again after this many edits, which bounds its separate allocations and its dead bytes.
 const EDITS_MAX: u8 = 7;
 

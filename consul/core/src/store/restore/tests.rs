@@ -56,6 +56,17 @@ fn large() -> Store {
 }
 
 #[test]
+fn a_restore_allocates_no_second_copy_of_an_unchanged_value() {
+    let (backup, mut store) = (large(), large());
+    set(&mut store, "k1", &[9; 100_000]);
+    let before = store.clone();
+    restore(&mut store, &backup);
+    let value = |store: &Store, key: &[u8]| store.keys().get(key).unwrap().value.clone();
+    assert_eq!(value(&store, b"k0").as_ptr(), value(&before, b"k0").as_ptr());
+    assert!(store.keys().all(b"").eq(backup.keys().all(b"")));
+}
+
+#[test]
 fn writes_after_a_restore_get_higher_indexes_than_the_backup_also_after_a_snapshot() {
     let (backup, mut store) = (large(), Store::default());
     restore(&mut store, &backup);
