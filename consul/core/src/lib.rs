@@ -39,6 +39,7 @@ pub mod entry;
 pub mod fields;
 pub mod filter;
 mod footprint;
+pub mod headroom;
 pub mod health;
 pub mod http;
 mod invariant;

@@ -346,7 +346,9 @@ fn settings(config: &Config, identity: &NodeIdentity, tokens: &Tokens) -> Settin
     settings.wan_address = config.addresses.advertise_wan;
     settings.hold = config.raft.rpc_hold_timeout;
     settings.server_port = config.ports.server;
-    settings.memory = backup::memory::limit(config.limits.memory_mb);
+    // A client may share its configuration file with the servers, whose limit says nothing about its own host.
+    settings.memory =
+        backup::memory::limit(if config.server { config.limits.memory_mb } else { 0 });
     settings.body_max = http::body_limit(&settings.context);
     settings.timestamp = |time| clock::rfc3339(UNIX_EPOCH + time);
     settings

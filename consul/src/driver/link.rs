@@ -127,6 +127,7 @@ impl Driver {
     ) -> io::Result<()> {
         let (mut reader, mut messages, mut streams) =
             (BufReader::new(reader), Vec::new(), JoinSet::new());
+        let limits = (limit, self.pool().headroom);
         let screen = self.lock().agent.screen(link);
         // Weak, because the agent closes a link by dropping its queue.
         let queue = screen.and_then(|_| Some(self.lock().links.get(&link)?.0.downgrade()));
@@ -142,7 +143,8 @@ impl Driver {
             let mut bytes = 0;
             loop {
                 let frame =
-                    frame::next(&mut reader, limit, || self.handle(Input::Receiving(link))).await?;
+                    frame::next(&mut reader, limits, || self.handle(Input::Receiving(link)))
+                        .await?;
                 bytes += frame.1.len();
                 match self.decode(link, screen, frame).await? {
                     Some(Message::Call(number, request, is_forwarded)) => {

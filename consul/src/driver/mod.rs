@@ -29,6 +29,7 @@ use uwasa_agent::task;
 use uwasa_consul_core::agent::{
     Agent, CachePolicy, ClusterError, Gate, Input, LinkId, Output, RequestId, Response, Settings,
 };
+use uwasa_consul_core::headroom::Headroom;
 use uwasa_consul_core::local::{Job, Local, Revision};
 use uwasa_consul_core::memo::Memo;
 use uwasa_consul_core::rpc::RpcRequest;
@@ -152,6 +153,8 @@ impl Driver {
     ) -> Result<(Self, mpsc::UnboundedReceiver<Effect>), StartError> {
         let (origin, revision) = (Clock::now(), local.revision());
         let has_acls = settings.acl.is_enabled;
+        let headroom =
+            Headroom::new(settings.memory, uwasa_platform_runtime::usage::memory_counted);
         let (address, has_consul_log) = (settings.address, settings.awaits_restore);
         let saver = files.clone().map(save::start);
         let mut agent = Agent::open(settings, local, files, rng::bytes(), Instant::ZERO)?;
@@ -190,7 +193,7 @@ impl Driver {
             stranded: Notify::new(),
             address,
             tls,
-            pool: RenderPool::start().map_err(StartError::Thread)?,
+            pool: RenderPool::start(headroom).map_err(StartError::Thread)?,
         }));
         if let Some((server, raft)) = server.zip(driver.0.raft.as_ref()) {
             raft::spawn(driver.clone(), server, raft, jobs).map_err(StartError::Thread)?;

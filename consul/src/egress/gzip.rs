@@ -6,26 +6,39 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use uwasa_consul_core::egress::BUDGET_BYTES;
+use uwasa_consul_core::headroom::Headroom;
 use uwasa_core::time::Instant;
 
 /// The fastest level.
 const LEVEL: u32 = 1;
+/// The memory is checked after each piece of a body.
+const PIECE_BYTES: usize = 1 << 20;
 /// The size of the bodies that are remembered, apart from the latest.
 const RECENT_BYTES: usize = 16 << 20;
 /// The watchers of one change come in quick succession.
 const RECENT_TIME: Duration = Duration::from_secs(2);
 
-pub(crate) fn compress(body: &[u8]) -> Bytes {
+/// `None`: the result does not fit into the memory.
+pub(crate) fn compress(body: &[u8], headroom: Headroom) -> Option<Bytes> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(LEVEL));
-    // Writing to memory cannot fail.
-    let _ = encoder.write_all(body);
-    encoder.finish().unwrap_or_default().into()
+    for (number, piece) in body.chunks(PIECE_BYTES).enumerate() {
+        if number > 0 {
+            // The encoder may still hold output, and data that it cannot compress grows a little.
+            headroom.reserve(encoder.get_mut(), 2 * PIECE_BYTES).ok()?;
+        }
+        encoder.write_all(piece).ok()?;
+    }
+    Some(encoder.finish().ok()?.into())
 }
+
+/// The compressed form of a body, once it is known.
+type Slot = Arc<OnceLock<Option<Bytes>>>;
 
 struct Entry {
     /// Keeps its address from being used for another body.
     body: Bytes,
-    compressed: Arc<OnceLock<Bytes>>,
+    compressed: Slot,
     used: Instant,
 }
 
@@ -35,7 +48,11 @@ pub(super) struct Recent(VecDeque<Entry>);
 
 impl Recent {
     /// The place for the compressed form of a body.
-    pub(super) fn slot(&mut self, body: Bytes, now: Instant) -> Arc<OnceLock<Bytes>> {
+    pub(super) fn slot(&mut self, body: Bytes, now: Instant) -> Slot {
+        // Remembering a huge body would take the memory that the next one needs.
+        if body.len() > BUDGET_BYTES {
+            return Slot::default();
+        }
         let known = self.0.iter().position(|it| std::ptr::eq::<[u8]>(&*it.body, &*body));
         let compressed =
             known.and_then(|at| self.0.remove(at)).map(|it| it.compressed).unwrap_or_default();

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant as Clock};
 
 use tokio::sync::watch;
 use uwasa_consul_core::egress::{BUDGET_BYTES, Budget, Caller, FairQueue, Refusal};
+use uwasa_consul_core::headroom::Headroom;
 use uwasa_core::time::Instant;
 
 use super::gzip::Recent;
@@ -54,6 +55,7 @@ pub(crate) struct RenderPool {
     has_urgent_work: Condvar,
     is_full: watch::Sender<bool>,
     origin: Clock,
+    pub(crate) headroom: Headroom,
 }
 
 pub(super) fn cpus() -> usize {
@@ -63,13 +65,14 @@ pub(super) fn cpus() -> usize {
 impl RenderPool {
     /// # Errors
     /// A thread cannot start.
-    pub(crate) fn start() -> io::Result<Arc<Self>> {
+    pub(crate) fn start(headroom: Headroom) -> io::Result<Arc<Self>> {
         let pool = Arc::new(Self {
             state: Mutex::default(),
             has_work: Condvar::new(),
             has_urgent_work: Condvar::new(),
             is_full: watch::Sender::new(false),
             origin: Clock::now(),
+            headroom,
         });
         let spawn = |name: &str, work: fn(&Self)| {
             let (pool, log) = (Arc::clone(&pool), tracing::dispatcher::get_default(Clone::clone));

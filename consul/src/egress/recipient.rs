@@ -201,12 +201,13 @@ impl Recipient {
         let is_delta = response.is_delta();
         let mut response = Some(response);
         let result = self.submit(class, is_delta, move |recipient, is_trial| {
+            let headroom = recipient.0.pool.headroom;
             let Some(read) = response.as_ref()?.clone_read() else {
-                return Some(recipient.keep(response.take()?.render()));
+                return Some(recipient.keep(response.take()?.render_within(headroom)));
             };
             let takes: Takes =
                 if is_trial { |budget, _, body| budget.is_free(body) } else { |_, _, _| true };
-            let mut rendered = read.render();
+            let mut rendered = read.render_within(headroom);
             rendered
                 .body_mut()
                 .is_none_or(|body| recipient.charge(body, is_delta, takes))
@@ -226,17 +227,22 @@ impl Recipient {
         body.len() > TINY_BYTES
     }
 
-    /// Counts the body of an HTTP response, and compresses it if `gzip`.
+    /// Counts the body of an HTTP response, and compresses it if `gzip` and if there is memory for both forms.
+    /// The flag says whether it is compressed.
     ///
     /// # Errors
     /// There is no memory for it.
-    pub(crate) async fn prepare(&self, mut body: Bytes, gzip: bool) -> Result<Bytes, Refusal> {
+    pub(crate) async fn prepare(
+        &self,
+        mut body: Bytes,
+        gzip: bool,
+    ) -> Result<(Bytes, bool), Refusal> {
         if !self.charge(&mut body, false, Budget::tolerates) {
             metrics::counter!("responses.dropped").increment(1);
             return Err(Refusal::Dropped);
         }
         if !gzip {
-            return Ok(body);
+            return Ok((body, false));
         }
         let class = if body.len() <= SMALL_BYTES { Class::Urgent } else { Class::Exempt };
         self.submit(class, false, move |recipient, _| {
@@ -248,11 +254,13 @@ impl Recipient {
             drop(state);
             let compress_once = || {
                 metrics::counter!("render.compressed").increment(1);
-                compress(&body)
+                compress(&body, pool.headroom)
             };
-            let mut compressed = slot.get_or_init(compress_once).clone();
+            let Some(mut compressed) = slot.get_or_init(compress_once).clone() else {
+                return Some((body.clone(), false));
+            };
             recipient.charge(&mut compressed, false, |_, _, _| true);
-            Some(compressed)
+            Some((compressed, true))
         })
         .await
     }

@@ -39,6 +39,7 @@ use uwasa_agent::task;
 use uwasa_consul_core::acl::Secret;
 use uwasa_consul_core::api::{self, Operation};
 use uwasa_consul_core::egress::Refusal;
+use uwasa_consul_core::headroom::Headroom;
 use uwasa_consul_core::http::{self, AgentRequest, Parsed, Request, Response};
 
 use crate::agent::RunningAgent;
@@ -394,18 +395,21 @@ async fn prepare(reply: &mut Reply, compress: bool, holds: &Holds) {
     // Or the response to a half-closed caller would be dropped while it is compressed.
     let _hold = holds.hold();
     match Box::pin(holds.recipient.prepare(std::mem::take(&mut response.body), compress)).await {
-        Ok(body) => {
+        Ok((body, is_compressed)) => {
             response.body = body;
-            response.headers.extend(compress.then(|| ("Content-Encoding", "gzip".to_owned())));
+            response.headers.extend(is_compressed.then(|| ("Content-Encoding", "gzip".to_owned())));
         }
         Err(refusal) => *response = refused(refusal),
     }
 }
 
 fn prepare_small(response: &mut Response, compress: bool) {
-    if compress && !response.body.is_empty() {
+    if compress
+        && !response.body.is_empty()
+        && let Some(body) = egress::compress(&response.body, Headroom::UNLIMITED)
+    {
         response.headers.push(("Content-Encoding", "gzip".to_owned()));
-        response.body = egress::compress(&response.body);
+        response.body = body;
     }
 }
 

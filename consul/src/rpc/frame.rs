@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use uwasa_consul_core::entry;
+use uwasa_consul_core::headroom::Headroom;
 use uwasa_consul_core::rpc::{Hello, Message};
 use uwasa_core::text::shown;
 use uwasa_platform_runtime::net;
@@ -26,6 +27,8 @@ const REFUSAL: u8 = 0;
 const GREETING_MAX: usize = 64 << 10;
 /// Longest frame from a server.
 pub(crate) const FRAME_MAX: usize = (1 << 30) + (1 << 20);
+/// The least free space into which a long frame is read.
+const READ_BYTES: usize = 64 << 10;
 /// Other tasks run after so many bytes of a frame.
 const YIELD_BYTES: usize = 1 << 20;
 /// The timeout for connecting, for the TLS handshake and for the greeting.
@@ -51,10 +54,10 @@ pub(crate) fn is_whole(bytes: &[u8]) -> bool {
 }
 
 /// Reads the kind and payload of the next frame, of at most `limit` bytes. `on_progress` is called while a long
-/// frame keeps arriving.
+/// frame keeps arriving. A reply that does not fit into the memory is skipped and becomes an error, so the link stays.
 pub(crate) async fn next<S: AsyncRead + Unpin>(
     stream: &mut S,
-    limit: usize,
+    (limit, headroom): (usize, Headroom),
     on_progress: impl Fn(),
 ) -> io::Result<(u8, Bytes)> {
     let length = stream.read_u32_le().await? as usize;
@@ -63,21 +66,31 @@ pub(crate) async fn next<S: AsyncRead + Unpin>(
     }
     let kind = stream.read_u8().await?;
     // The buffer grows with the bytes received, so a false length allocates nothing.
-    let mut frame = Vec::with_capacity(length.min(64 << 10));
-    let mut rest = (&mut *stream).take(length as u64);
-    while frame.len() < length {
-        let before = frame.len();
-        if rest.read_buf(&mut frame).await? == 0 {
+    let mut frame = Vec::with_capacity(length.min(READ_BYTES));
+    let (mut rest, mut left, mut refused) = ((&mut *stream).take(length as u64), length, None);
+    while left > 0 {
+        if refused.is_some() {
+            frame.clear();
+        } else if let Err(refusal) = headroom.reserve(&mut frame, left.min(READ_BYTES)) {
+            // Other frames, such as those of Raft, must arrive.
+            refused = Message::refused_reply(kind, &frame, refusal);
+            if refused.is_some() {
+                frame = Vec::with_capacity(READ_BYTES);
+            }
+        }
+        let before = left;
+        left -= rest.read_buf(&mut frame).await?;
+        if left == before {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        if frame.len() < length {
+        if left > 0 {
             on_progress();
         }
-        if before / YIELD_BYTES < frame.len() / YIELD_BYTES {
+        if (length - before) / YIELD_BYTES < (length - left) / YIELD_BYTES {
             tokio::task::yield_now().await;
         }
     }
-    Ok((kind, frame.into()))
+    Ok((kind, refused.unwrap_or_else(|| frame.into())))
 }
 
 /// Encodes a greeting or a refusal.
@@ -151,6 +164,8 @@ pub(super) async fn receive_greeting<S: AsyncRead + Unpin>(stream: &mut S) -> io
 mod tests {
     use super::*;
 
+    const LIMITS: (usize, Headroom) = (FRAME_MAX, Headroom::UNLIMITED);
+
     fn hello(id: u64) -> Hello {
         let mut hello = Hello::default();
         (hello.id, hello.cluster, hello.level) = (id, Some(7), uwasa_consul_core::rpc::LEVEL);
@@ -166,10 +181,27 @@ mod tests {
         let mut out = vec![2, 0, 0, 0, 99, 1, 2];
         Message::Cancel(9).encode(&mut out);
         one.write_all(&out).await.unwrap();
-        let (kind, payload) = next(&mut other, FRAME_MAX, || ()).await.unwrap();
+        let (kind, payload) = next(&mut other, LIMITS, || ()).await.unwrap();
         assert!(Message::decode(kind, payload).unwrap().is_none());
-        let (kind, payload) = next(&mut other, FRAME_MAX, || ()).await.unwrap();
+        let (kind, payload) = next(&mut other, LIMITS, || ()).await.unwrap();
         assert!(matches!(Message::decode(kind, payload), Ok(Some(Message::Cancel(9)))));
+    }
+
+    #[tokio::test]
+    async fn a_reply_without_memory_becomes_an_error_and_the_next_frame_arrives() {
+        use uwasa_consul_core::headroom::{NoMemory, UNCHECKED_BYTES};
+        use uwasa_consul_core::rpc::RpcResponse;
+
+        let (body, mut sent) = (Bytes::from(vec![7; 3 * UNCHECKED_BYTES]), Vec::new());
+        Message::Reply(9, RpcResponse::Nodes(body.clone())).encode(&mut sent);
+        Message::Raft(body.clone()).encode(&mut sent);
+        let (mut stream, limits) = (&sent[..], (FRAME_MAX, Headroom::new(0, || 0)));
+        let (kind, payload) = next(&mut stream, limits, || ()).await.unwrap();
+        let Ok(Some(Message::Reply(9, response))) = Message::decode(kind, payload) else {
+            panic!()
+        };
+        assert_eq!(response.into_reply().unwrap().result, Err(NoMemory.into()));
+        assert!(next(&mut stream, limits, || ()).await.unwrap().1 == body);
     }
 
     #[tokio::test]
@@ -206,15 +238,11 @@ mod tests {
         }
         let mut endless = &[0xff, 0xff, 0xff, 0xff, 1][..];
         assert!(
-            next(&mut endless, FRAME_MAX, || ())
-                .await
-                .unwrap_err()
-                .to_string()
-                .contains("a frame of")
+            next(&mut endless, LIMITS, || ()).await.unwrap_err().to_string().contains("a frame of")
         );
         let mut torn = &[9, 0, 0, 0, 1, 2][..];
         assert_eq!(
-            next(&mut torn, FRAME_MAX, || ()).await.unwrap_err().kind(),
+            next(&mut torn, LIMITS, || ()).await.unwrap_err().kind(),
             io::ErrorKind::UnexpectedEof
         );
     }

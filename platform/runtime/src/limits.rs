@@ -46,6 +46,14 @@ pub fn raise_open_files() -> io::Result<Option<u64>> {
     Ok((open_files() != before).then_some(before as u64))
 }
 
+/// Whether `ulimit -d` is set.
+pub(crate) fn is_data_limited() -> bool {
+    #[cfg(unix)]
+    return soft(Resource::RLIMIT_DATA) != u64::MAX;
+    #[cfg(windows)]
+    return false;
+}
+
 /// The least of the machine's memory, the limits of the process's cgroups, that of its data segment, and half of its address
 /// space, in bytes.
 #[must_use]

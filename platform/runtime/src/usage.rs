@@ -28,6 +28,19 @@ pub fn memory() -> Memory {
     Memory { resident, anonymous: None }
 }
 
+/// The bytes that count toward [`limits::memory`](crate::limits::memory); 0 if the system does not tell.
+#[must_use]
+pub fn memory_counted() -> u64 {
+    // `ulimit -d` also counts the pages that are not resident.
+    let has_data_limit = uses_linux_paths() && crate::limits::is_data_limited();
+    let status = has_data_limit.then(|| fs::read_to_string("/proc/self/status").ok()).flatten();
+    let resident = || {
+        let Memory { resident, anonymous } = memory();
+        anonymous.or(resident)
+    };
+    status.and_then(|status| field(&status, "VmData")).or_else(resident).unwrap_or(0)
+}
+
 /// Open file descriptors, without the one that counts them; on Windows, handles.
 #[must_use]
 pub fn open_files() -> Option<usize> {
@@ -54,12 +67,14 @@ fn of_process<T>(read: fn(&sysinfo::Process) -> T) -> Option<T> {
 }
 
 fn parse(status: &str) -> Memory {
-    let bytes = |name: &str| {
-        let value = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-        let kibibytes: u64 = value.trim().strip_suffix("kB")?.trim_end().parse().ok()?;
-        kibibytes.checked_mul(1024)
-    };
-    Memory { resident: bytes("VmRSS"), anonymous: bytes("RssAnon") }
+    Memory { resident: field(status, "VmRSS"), anonymous: field(status, "RssAnon") }
+}
+
+/// A size in `/proc/self/status`, in bytes.
+fn field(status: &str, name: &str) -> Option<u64> {
+    let value = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+    let kibibytes: u64 = value.trim().strip_suffix("kB")?.trim_end().parse().ok()?;
+    kibibytes.checked_mul(1024)
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub(super) fn services(
     for (_, row) in listed_instances(store, selection, format)? {
         tags.entry(&row.service.name).or_default().extend(&row.service.tags);
     }
-    Ok(format.json(&tags))
+    format.large_json(&tags)
 }
 
 /// The instances whose names and tags [`services`] lists.
@@ -107,7 +107,7 @@ pub(super) fn node(
     let services: BTreeMap<_, _> = services
         .map(|row| (&row.service.id, ServiceShape::new(store, row).translated(format.translate)))
         .collect_tree();
-    Ok(format.json(&json!({"Node": node_shape(node, format), "Services": services})))
+    format.large_json(&json!({"Node": node_shape(node, format), "Services": services}))
 }
 
 pub(super) fn node_services(
@@ -123,7 +123,7 @@ pub(super) fn node_services(
         .into_iter()
         .map(|row| ServiceShape::new(store, row).translated(format.translate))
         .collect();
-    Ok(format.json(&json!({"Node": node_shape(node, format), "Services": services})))
+    format.large_json(&json!({"Node": node_shape(node, format), "Services": services}))
 }
 
 /// All nodes are in the default network segment, whose name is empty.

@@ -11,6 +11,7 @@ use super::shape::{CheckShape, NodeShape, ServiceShape};
 use super::{Body, Error, Format, Selection};
 use crate::entry::{PASSING, WARNING};
 use crate::filter::{fields, schema};
+use crate::json::Lazy;
 use crate::store::{CheckRow, NodeRow, ServiceRow, Store};
 
 /// A list of checks; `rows` are ordered by node and id.
@@ -177,11 +178,11 @@ pub(super) fn node_summary(store: &Store, format: Format<'_>) -> Result<Body, Er
         node["Checks"] = json!(checks);
         node
     };
-    Ok(format.json(&store.nodes().all().map(shape).collect::<Vec<_>>()))
+    format.large_json(&Lazy(|| store.nodes().all().map(shape)))
 }
 
 /// Services with their check counts, for the web UI.
-pub(super) fn service_summary(store: &Store, format: Format<'_>) -> Body {
+pub(super) fn service_summary(store: &Store, format: Format<'_>) -> Result<Body, Error> {
     let mut named: BTreeMap<&str, Vec<&ServiceRow>> = BTreeMap::new();
     for row in store.services().all() {
         named.entry(&row.service.name).or_default().push(row);
@@ -206,5 +207,5 @@ pub(super) fn service_summary(store: &Store, format: Format<'_>) -> Body {
             "ChecksPassing": passing, "ChecksWarning": warning, "ChecksCritical": critical,
         })
     };
-    format.json(&named.into_iter().map(shape).collect::<Vec<_>>())
+    format.large_json(&named.into_iter().map(shape).collect::<Vec<_>>())
 }

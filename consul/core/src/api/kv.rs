@@ -7,7 +7,8 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde::{Serialize, Serializer};
 
-use super::{Body, Format};
+use super::{Body, Error, Format};
+use crate::json::Lazy;
 use crate::store::{Row, Store};
 
 /// The JSON form of a KV entry.
@@ -84,34 +85,46 @@ pub(super) fn value(store: &Store, key: &Bytes) -> Body {
     store.keys().get(key).map_or(Body::Absent, |row| Body::Value(row.value.clone()))
 }
 
-pub(super) fn tree(store: &Store, prefix: &Bytes, format: Format<'_>) -> Body {
-    let rows: Vec<_> =
-        store.keys().all(prefix).map(|(key, row)| KeyShape::new(key, row, true)).collect();
-    if rows.is_empty() { Body::Absent } else { format.json(&rows) }
+pub(super) fn tree(store: &Store, prefix: &Bytes, format: Format<'_>) -> Result<Body, Error> {
+    let rows = || store.keys().all(prefix).map(|(key, row)| KeyShape::new(key, row, true));
+    if rows().next().is_none() { Ok(Body::Absent) } else { format.large_json(&Lazy(rows)) }
+}
+
+pub(super) fn keys(
+    store: &Store,
+    prefix: &Bytes,
+    separator: &str,
+    format: Format<'_>,
+) -> Result<Body, Error> {
+    if !prefix.is_empty() && store.keys().all(prefix).next().is_none() {
+        return Ok(Body::Absent);
+    }
+    format.large_json(&Lazy(|| names(store, prefix, separator.as_bytes())))
 }
 
 /// Lists keys, each cut after the first separator that follows the prefix.
-pub(super) fn keys(store: &Store, prefix: &Bytes, separator: &str, format: Format<'_>) -> Body {
-    let separator = separator.as_bytes();
-    let mut names: Vec<String> = Vec::new();
-    let mut next = store.keys().first_from(prefix);
-    while let Some(key) = next.filter(|key| key.starts_with(prefix)) {
+fn names<'a>(
+    store: &'a Store,
+    prefix: &'a [u8],
+    separator: &'a [u8],
+) -> impl Iterator<Item = Cow<'a, str>> {
+    let mut after = prefix.to_vec();
+    let all = std::iter::from_fn(move || {
+        let key = store.keys().first_from(&after).filter(|key| key.starts_with(prefix))?;
         let rest = &key[prefix.len()..];
         let cut = rest.windows(separator.len().max(1)).position(|part| part == separator);
         let end = cut.map_or(key.len(), |at| prefix.len() + at + separator.len());
-        let mut after = key[..end].to_vec();
-        let name = String::from_utf8_lossy(&key[..end]);
-        if names.last().is_none_or(|last| *last != name) {
-            names.push(name.into_owned());
-        }
+        key[..end].clone_into(&mut after);
         match after.last_mut().filter(|_| cut.is_some()) {
             // Skips the remaining keys under this prefix. The separator is UTF-8, so its last byte is below 255.
             Some(last) => *last += 1,
             None => after.push(0),
         }
-        next = store.keys().first_from(&after);
-    }
-    if names.is_empty() && !prefix.is_empty() { Body::Absent } else { format.json(&names) }
+        Some(String::from_utf8_lossy(&key[..end]))
+    });
+    // Keys that are not UTF-8 can have the same name.
+    let mut last = None;
+    all.filter(move |name| last.replace(name.clone()).as_ref() != Some(name))
 }
 
 #[cfg(test)]

@@ -35,6 +35,7 @@ mod write;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::headroom::Headroom;
 use crate::login::LoginWrite;
 pub use crate::query::Failover;
 pub use acl::AclWrite;
@@ -177,23 +178,29 @@ pub struct Format<'a> {
     translate: bool,
     /// The time since 1970 in nanoseconds, by which expired tokens are left out.
     pub(crate) now: u64,
+    pub(crate) headroom: Headroom,
 }
 
 impl<'a> Format<'a> {
     /// For a server of this datacenter.
     #[must_use]
     pub fn new(datacenter: &'a str, pretty: bool) -> Self {
-        Self { datacenter, pretty, translate: false, now: 0 }
+        Self { datacenter, pretty, translate: false, now: 0, headroom: Headroom::UNLIMITED }
     }
 
     /// As a request asks for it, on a server of this datacenter.
     pub fn of(request: &Request, datacenter: &'a str) -> Self {
         let translate = !is_local(&request.translate_for, datacenter);
-        Self { datacenter, pretty: request.pretty, translate, now: 0 }
+        Self { translate, ..Self::new(datacenter, request.pretty) }
     }
 
     pub fn json<T: Serialize>(self, value: &T) -> Body {
         Body::Json(crate::json::write(value, self.pretty).into())
+    }
+
+    /// [`Self::json`] for a value that grows with the state, and so may not fit into the memory.
+    fn large_json<T: Serialize>(self, value: &T) -> Result<Body, Error> {
+        Ok(Body::Json(crate::json::write_within(value, self.pretty, self.headroom)?.into()))
     }
 }
 

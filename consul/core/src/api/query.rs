@@ -136,7 +136,11 @@ pub(super) fn require_read(store: &Store, id: Uuid, caller: &Authorizer) -> Resu
     name.map_or(Ok(()), |name| caller.require_stored(Resource::Query.read(name)))
 }
 
-pub(super) fn all(store: &Store, format: Format<'_>, (caller, is_filtered): Viewer<'_>) -> Body {
+pub(super) fn all(
+    store: &Store,
+    format: Format<'_>,
+    (caller, is_filtered): Viewer<'_>,
+) -> Result<Body, Error> {
     let sees_all = caller.allows(Resource::Acl.write(""));
     let is_visible = |row: &&QueryRow| {
         let name = store.query_name(row.query.id);
@@ -146,7 +150,7 @@ pub(super) fn all(store: &Store, format: Format<'_>, (caller, is_filtered): View
         is_visible
     };
     let rows = store.queries().all().filter(is_visible);
-    format.json(&rows.map(|row| stored(store, row, caller)).collect::<Vec<_>>())
+    format.large_json(&rows.map(|row| stored(store, row, caller)).collect::<Vec<_>>())
 }
 
 pub(super) fn one(

@@ -308,8 +308,8 @@ impl Read {
         Ok(match &self.query {
             Query::Key(key) => kv::entry(store, key, format),
             Query::Value(key) => kv::value(store, key),
-            Query::Tree(prefix) => kv::tree(store, prefix, format),
-            Query::Keys { prefix, separator } => kv::keys(store, prefix, separator, format),
+            Query::Tree(prefix) => kv::tree(store, prefix, format)?,
+            Query::Keys { prefix, separator } => kv::keys(store, prefix, separator, format)?,
             Query::Transaction(steps) => txn::read(store, steps, format, viewer)?,
             Query::Nodes(selection) => catalog::nodes(store, selection, format)?,
             Query::Services(selection) => catalog::services(store, selection, format)?,
@@ -335,15 +335,15 @@ impl Read {
                 health::instances(store, service, *only_passing, selection, format)?
             }
             Query::NodeSummary => health::node_summary(store, format)?,
-            Query::ServiceSummary => health::service_summary(store, format),
+            Query::ServiceSummary => health::service_summary(store, format)?,
             Query::Coordinates { node, segment } => {
                 catalog::coordinates(store, node.as_deref(), segment, format)
             }
-            Query::Session(id) => session::list(store.sessions().get(*id), format),
-            Query::NodeSessions(node) => session::list(store.sessions().of_node(node), format),
-            Query::Sessions => session::list(store.sessions().all(), format),
+            Query::Session(id) => session::list(store.sessions().get(*id), format)?,
+            Query::NodeSessions(node) => session::list(store.sessions().of_node(node), format)?,
+            Query::Sessions => session::list(store.sessions().all(), format)?,
             Query::Prepared(id) => query::one(store, *id, viewer.0, format)?,
-            Query::AllPrepared => query::all(store, format, viewer),
+            Query::AllPrepared => query::all(store, format, viewer)?,
             Query::Explain(name) => {
                 query::explain(store, name, self.consistency, viewer.0, format)?
             }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::acl::Denied;
+use crate::headroom::NoMemory;
 
 /// The error for a datacenter that is not in the WAN pool.
 pub(crate) const NO_PATH: &str = "No path to datacenter";
@@ -67,6 +68,13 @@ pub enum Error {
 impl From<Denied> for Error {
     fn from(denied: Denied) -> Self {
         Self::Forbidden(denied.to_string())
+    }
+}
+
+impl From<NoMemory> for Error {
+    /// Not [`Error::Busy`], which would promise that the request had no effect, and invite retries of a read that never fits.
+    fn from(refusal: NoMemory) -> Self {
+        Self::Failed(refusal.to_string())
     }
 }
 

@@ -10,6 +10,7 @@ use super::{Body, Error, Format, is_default};
 use crate::entry::Service;
 use crate::filter::schema::Kind;
 use crate::filter::{Budget, Fields, Filter};
+use crate::json::Lazy;
 use crate::store::{NodeRow, Store};
 
 /// Which rows a list holds, and in which order.
@@ -142,6 +143,6 @@ impl Selection {
         format: Format<'_>,
     ) -> Result<Body, Error> {
         let rows = self.select(kind, rows, usize::MAX, &shape)?;
-        Ok(format.json(&rows.iter().map(shape).collect::<Vec<_>>()))
+        format.large_json(&Lazy(|| rows.iter().map(&shape)))
     }
 }

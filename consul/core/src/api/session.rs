@@ -25,8 +25,11 @@ pub(crate) fn check_ttl(ttl: &str, context: &RequestContext) -> Result<(), Error
     Ok(())
 }
 
-pub(super) fn list<'a>(rows: impl IntoIterator<Item = &'a SessionRow>, format: Format<'_>) -> Body {
-    format.json(&rows.into_iter().map(SessionShape::new).collect::<Vec<_>>())
+pub(super) fn list<'a>(
+    rows: impl IntoIterator<Item = &'a SessionRow>,
+    format: Format<'_>,
+) -> Result<Body, Error> {
+    format.large_json(&rows.into_iter().map(SessionShape::new).collect::<Vec<_>>())
 }
 
 pub(crate) fn session_not_found(id: &str) -> Error {
@@ -37,5 +40,5 @@ pub(crate) fn session_not_found(id: &str) -> Error {
 #[must_use]
 pub fn renewed(store: &Store, id: Uuid, format: Format<'_>) -> Reply {
     let row = store.sessions().get(id).ok_or_else(|| session_not_found(&id.to_string()));
-    row.map(|row| list([row], format)).into()
+    row.and_then(|row| list([row], format)).into()
 }

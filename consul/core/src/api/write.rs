@@ -221,7 +221,7 @@ impl Write {
         Ok(match &*spelling::mutation(&self.0, store) {
             Mutation::Key { key, change } => conditional(StoreCommand::Key { key, change }),
             Mutation::Transaction(steps) => entry(
-                StoreCommand::Transaction(txn::ops(&txn::admit(steps, store, caller)?, steps)),
+                StoreCommand::Transaction(txn::ops(&txn::admit(steps, store, caller)?.0, steps)),
                 Success::Transaction(Box::new((txn::Context::new(steps), store.clone()))),
             ),
             Mutation::CreateSession(session) => {
@@ -278,7 +278,7 @@ impl Pending {
             }
             (Success::Transaction(before), Applied::Transaction(outcome)) => {
                 let (context, store) = *before;
-                Ok(context.reply(&store, &outcome, false, format))
+                context.reply(&store, &outcome, false, format)
             }
             // The leader has replaced a change whose precondition failed.
             (success, Applied::Transaction(Err(failed))) => {

@@ -81,7 +81,9 @@ impl Recorder {
         let measured = update.wall.saturating_sub(update.after.at());
         let offset = match self.clock {
             // A server that catches up applies old entries, so its earlier measurement is the better one.
-            Some((term, known)) if term == update.term && !update.was_current => known.min(measured),
+            Some((term, known)) if term == update.term && !update.was_current => {
+                known.min(measured)
+            }
             _ => measured,
         };
         self.clock = Some((update.term, offset));

@@ -19,6 +19,8 @@ use crate::store::Version;
 pub(crate) use instances::{OnNode, refresh};
 
 const BYTES_MAX: usize = 48 << 20;
+/// The size to report for a value that only the callers who already wait for it may get.
+pub(crate) const NOT_KEPT: usize = BYTES_MAX + 1;
 /// The least that an entry counts, which also bounds their number.
 const ENTRY_BYTES: usize = 4 << 10;
 /// Versions of one result. Readers of several may be queued at once.

@@ -4,9 +4,13 @@ use bytes::{BufMut as _, Bytes};
 
 use super::{Message, RpcResponse};
 use crate::api::{self, Body};
+use crate::entry::{self, EncodingError};
+use crate::headroom::UNCHECKED_BYTES;
 
 /// MessagePack's marker of bytes with a 32-bit length.
 const BIN32: u8 = 0xc6;
+/// A JSON body begins within so many bytes of its reply. Only the names of fields and variants precede it.
+const HEAD_BYTES_MAX: usize = 64;
 
 impl RpcResponse {
     /// Its body, if that grows with the state.
@@ -40,6 +44,23 @@ impl RpcResponse {
         Self::Api(error.into().into())
     }
 
+    /// Decodes a reply. A large JSON body stays in `payload`, because there may be no memory for a copy.
+    pub(super) fn decode(payload: &Bytes) -> Result<Self, EncodingError> {
+        let shared = (payload.len() > UNCHECKED_BYTES).then(|| Self::decode_around_body(payload));
+        shared.flatten().map_or_else(|| entry::decode(payload), Ok)
+    }
+
+    fn decode_around_body(payload: &Bytes) -> Option<Self> {
+        let at = payload.iter().take(HEAD_BYTES_MAX).position(|byte| *byte == BIN32)?;
+        let (length, rest) = payload[at + 1..].split_first_chunk()?;
+        let (body, tail) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
+        let without_body = [&payload[..=at], &[0; 4], tail].concat();
+        let Self::Api(reply) = entry::decode(&without_body).ok()? else { return None };
+        let result = Ok(Body::Json(payload.slice_ref(body)));
+        (reply.result == Ok(Body::Json(Bytes::new())))
+            .then_some(Self::Api(api::Reply { result, ..reply }))
+    }
+
     /// The frame of [`Message::Reply`]: what precedes the body, the body, and what follows it.
     #[must_use]
     pub fn into_frame(mut self, number: u64) -> [Bytes; 3] {
@@ -71,6 +92,18 @@ impl RpcResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_body_is_not_copied_out_of_its_frame() {
+        let (body, mut payload) = (Body::Json(vec![BIN32; UNCHECKED_BYTES].into()), Vec::new());
+        let read = Some((u64::from(BIN32), api::QueryMeta::LEADER));
+        let reply = api::Reply { result: Ok(body), read, is_filtered: true };
+        entry::encode(&RpcResponse::Api(reply.clone()), &mut payload);
+        let payload = Bytes::from(payload);
+        let mut decoded = RpcResponse::decode(&payload).unwrap();
+        assert!(payload.as_ptr_range().contains(&decoded.body_mut().unwrap().as_ptr()));
+        assert!(decoded.into_reply() == Some(reply));
+    }
 
     #[test]
     fn a_frame_in_parts_equals_the_whole_one() {

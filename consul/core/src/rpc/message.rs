@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{Credential, Hello, Invalidation, RpcRequest, RpcResponse};
 use crate::doctor::Report;
 use crate::entry::{self, EncodingError};
+use crate::headroom::NoMemory;
 use crate::replica::bootstrap::BootstrapMessage;
 
 const RAFT: u8 = 1;
@@ -91,6 +92,14 @@ struct Call<Request> {
 impl Message {
     /// The length of a frame's header.
     pub const HEADER_BYTES: usize = 5;
+
+    /// If a frame with this kind and this start of its payload is a reply: the payload of an error in its place.
+    #[must_use]
+    pub fn refused_reply(kind: u8, start: &[u8], refusal: NoMemory) -> Option<Bytes> {
+        let mut payload = start.get(..size_of::<u64>()).filter(|_| kind == REPLY)?.to_vec();
+        entry::encode(&RpcResponse::refusal(refusal), &mut payload);
+        Some(payload.into())
+    }
 
     /// Appends the frame.
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -189,7 +198,7 @@ impl Message {
                     let Call { request, is_forwarded, caller } = entry::decode(&payload)?;
                     Some(Self::Call(number, caller.wrap(Arc::new(request)), is_forwarded))
                 }
-                (REPLY, Ok(number)) => Some(Self::Reply(number, entry::decode(&payload)?)),
+                (REPLY, Ok(number)) => Some(Self::Reply(number, RpcResponse::decode(&payload)?)),
                 (CANCEL, Ok(number)) => Some(Self::Cancel(number)),
                 (PING, Ok(time)) => Some(Self::Ping(time)),
                 (PONG, Ok(time)) => Some(Self::Pong(time)),

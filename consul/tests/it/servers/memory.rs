@@ -55,3 +55,25 @@ fn a_member_that_finds_no_room_does_not_stop_the_reconciliation_of_others() {
     run(leaving, &["leave"]);
     wait_for("it is deregistered", || (!is_listed(leaving.name())).then_some(()));
 }
+
+#[test]
+fn a_response_that_does_not_fit_into_the_memory_is_refused_and_ends_no_server() {
+    let mut cluster = Cluster::new(1, 0);
+    for number in 0..14 {
+        cluster.agents[0].write(&format!("/v1/kv/k/{number}"), &"x".repeat(500_000));
+    }
+    let tree = json!([{"KV": {"Verb": "get-tree", "Key": "k/"}}]);
+    let read_all = |server: &Agent| {
+        let get = |target| server.send("GET", target, &json!(null));
+        [get("/v1/kv/?recurse"), get("/v1/kv/?recurse&pretty"), server.put("/v1/txn", &tree)]
+    };
+    assert!(read_all(&cluster.agents[0]).iter().all(|response| response.status == 200));
+    cluster.kill(&[0]);
+    let server = &mut cluster.agents[0];
+    server.config["limits"]["memory_mb"] = json!(1);
+    for response in read_all(server.start().ready()) {
+        assert_eq!(response.status, 500);
+        assert!(response.text().contains("does not fit into the free memory"));
+    }
+    assert_eq!(server.get("/v1/kv/k/1?recurse").as_array().map(Vec::len), Some(5));
+}

@@ -86,7 +86,10 @@ impl Feed {
             return Encoded::default();
         }
         self.memo.get_as(&self.key(since, viewer), viewer, |viewer| {
-            let delta = self.store.delta(&self.subject, since, viewer);
+            let Some(delta) = self.store.delta_within(&self.subject, since, viewer, BYTES_MAX)
+            else {
+                return (Encoded { is_too_large: true, ..Encoded::default() }, 0);
+            };
             let patches = delta.encode();
             let is_too_large = patches.len() > BYTES_MAX;
             let patches = if is_too_large { Bytes::new() } else { trimmed(patches) };

@@ -18,6 +18,7 @@ use crate::agent::meter::Account;
 use crate::api::{self, Format, Operation, Pending, QueryMeta};
 use crate::dns::{self, Answerer, Outcome, QueryContext, Source};
 use crate::entry::folded;
+use crate::headroom::Headroom;
 use crate::health::Past;
 use crate::memo::Memo;
 use crate::mutant::{Mutant, Planted};
@@ -157,15 +158,23 @@ impl Response {
     /// The response as the server port carries it.
     #[must_use]
     pub fn render(self) -> RpcResponse {
+        self.render_within(Headroom::UNLIMITED)
+    }
+
+    /// The same for a response that may be large. It is an error if it does not fit into the memory.
+    #[must_use]
+    pub fn render_within(self, headroom: Headroom) -> RpcResponse {
         let response = match self.content {
             Content::Rendered(response) | Content::Remote(response, _) => response,
-            Content::Read(reading) => reading.render(),
-            Content::Viewed(viewed) => viewed.render(),
+            Content::Read(reading) => reading.render(headroom),
+            Content::Viewed(viewed) => viewed.render(headroom),
             Content::Feed(feed) => feed.render(),
             Content::Authorizer(caller) => RpcResponse::Identity(caller.identity.map(Box::new)),
             Content::Written(writing) => {
                 let Writing { pending, applied, datacenter, pretty } = *writing;
-                RpcResponse::Api(pending.reply(applied, Format::new(&datacenter, pretty)))
+                let mut format = Format::new(&datacenter, pretty);
+                format.headroom = headroom;
+                RpcResponse::Api(pending.reply(applied, format))
             }
         };
         if let Some(account) = &self.account {
@@ -209,9 +218,9 @@ impl Reading {
         }
     }
 
-    pub(super) fn render(&self) -> RpcResponse {
+    pub(super) fn render(&self, headroom: Headroom) -> RpcResponse {
         match &*self.request {
-            RpcRequest::Api(request) => RpcResponse::Api(self.reply(request)),
+            RpcRequest::Api(request) => RpcResponse::Api(self.reply(request, headroom)),
             RpcRequest::Nodes(nodes) => {
                 // A name that is repeated must not multiply the answer.
                 let mut nodes: Vec<String> = nodes.iter().map(|name| folded(name)).collect();
@@ -229,9 +238,9 @@ impl Reading {
         }
     }
 
-    fn reply(&self, request: &api::Request) -> api::Reply {
+    fn reply(&self, request: &api::Request, headroom: Headroom) -> api::Reply {
         let mut format = Format::of(request, &self.datacenter);
-        format.now = duration_nanos(self.wall);
+        (format.now, format.headroom) = (duration_nanos(self.wall), headroom);
         match &request.operation {
             Operation::Read(read) => {
                 let mut reply =

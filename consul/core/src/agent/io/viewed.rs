@@ -10,6 +10,7 @@ use super::response::{Content, Reading, Response};
 use crate::acl::Authorizer;
 use crate::api::{Body, DeltaReply, Reply};
 use crate::dns::subject::has_records;
+use crate::headroom::Headroom;
 use crate::rpc::RpcResponse;
 use crate::store::{Store, Topic};
 
@@ -64,12 +65,12 @@ impl Viewed {
         self.unpruned.is_none() && self.reading.is_quick()
     }
 
-    pub(super) fn render(mut self) -> RpcResponse {
-        let mut response = self.reading.render();
+    pub(super) fn render(mut self, headroom: Headroom) -> RpcResponse {
+        let mut response = self.reading.render(headroom);
         // It may be this agent that is cut off, and then gossip is wrong about all nodes.
         if let Some(store) = self.unpruned.filter(|_| is_empty(&response)) {
             self.reading.store = store;
-            response = self.reading.render();
+            response = self.reading.render(headroom);
         }
         if let RpcResponse::Api(reply) = &mut response {
             reply.is_filtered = self.is_filtered;

@@ -8,7 +8,7 @@ mod tests;
 use super::{Body, Error, Format, Query, QueryMeta, Read, Reply};
 use crate::acl::Authorizer;
 use crate::entry;
-use crate::memo::{Key, Memo, trimmed};
+use crate::memo::{Key, Memo, NOT_KEPT, trimmed};
 use crate::store::{Store, Topic, Version, Watched};
 pub(crate) use size::{QUICK_BYTES, is_small};
 use table::Listing;
@@ -47,7 +47,9 @@ impl Read {
                 if let Ok(Body::Json(body)) = &mut found.0 {
                     *body = trimmed(std::mem::take(body));
                 }
-                let bytes = length(&found);
+                // A lack of memory passes, so the next caller tries again.
+                let has_failed = matches!(found.0, Err(Error::Failed(_)));
+                let bytes = if has_failed { NOT_KEPT } else { length(&found) };
                 (found, bytes)
             })
         });

@@ -131,33 +131,37 @@ pub(super) fn read(
     (caller, is_filtered): Viewer<'_>,
 ) -> Result<Body, Error> {
     let steps = &*super::spelling::steps(steps, store);
-    let admitted = admit(steps, store, caller)?;
+    let (admitted, bytes) = admit(steps, store, caller)?;
+    // The rows are collected before they are written.
+    format.headroom.admit(bytes)?;
     let outcome = store.read_as(&ops(&admitted, steps), caller).map(|(rows, has_hidden)| {
         *is_filtered |= has_hidden;
         rows
     });
-    Ok(report(steps, store, &outcome.map_err(Rollback::report), true, format))
+    report(steps, store, &outcome.map_err(Rollback::report), true, format)
 }
 
 /// The reply to a transaction. `store` has the details of its rows.
-#[must_use]
+///
+/// # Errors
+/// It does not fit into the memory.
 pub fn report(
     steps: &[Step],
     store: &Store,
     outcome: &Result<Vec<Found>, Vec<(usize, ApplyError)>>,
     reads: bool,
     format: Format<'_>,
-) -> Body {
+) -> Result<Body, Error> {
     Context::new(steps).reply(store, outcome, reads, format)
 }
 
-/// The operations for the log. It names the nodes that are asked for by id, and refuses a result above the limit before
+/// The operations for the log, and the size of their result. It names the nodes that are asked for by id, and refuses a result above the limit before
 /// any of it is built.
 pub(super) fn admit(
     steps: &[Step],
     store: &Store,
     caller: &Authorizer,
-) -> Result<Vec<Operation>, Error> {
+) -> Result<(Vec<Operation>, usize), Error> {
     let shows = |key: &[u8]| caller.explain(Resource::Key.read(key)).is_allowed;
     let mut operations: Vec<Operation> = steps.iter().map(|step| step.operation.clone()).collect();
     let mut room = RESULT_BYTES_MAX;
@@ -194,7 +198,7 @@ pub(super) fn admit(
         }
         take(catalog_bytes(step, store, caller))?;
     }
-    Ok(operations)
+    Ok((operations, RESULT_BYTES_MAX - room))
 }
 
 /// As in Consul, the id counts before the name. A node that an earlier operation writes is not stored yet, so it goes by its name.

@@ -7,15 +7,15 @@ use serde::Serialize;
 use super::Step;
 use crate::api::kv::KeyShape;
 use crate::api::shape::{CheckShape, NodeShape, ServiceShape};
-use crate::api::{Body, Definitions, Format, if_set};
+use crate::api::{Body, Definitions, Error, Format, if_set};
 use crate::entry::{Listeners, Operation, RowVerb, Service, folded};
 use crate::json;
 use crate::store::{ApplyError, CheckRow, Found, Store};
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Report<'a> {
-    results: Option<Vec<Row<'a>>>,
+struct Report<Rows> {
+    results: Option<Rows>,
     errors: Option<Vec<Failed>>,
     #[serde(flatten)]
     meta: Option<QueryMetaShape>,
@@ -88,18 +88,20 @@ impl Context {
         outcome: &Result<Vec<Found>, Vec<(usize, ApplyError)>>,
         reads: bool,
         format: Format<'_>,
-    ) -> Body {
+    ) -> Result<Body, Error> {
         let (found, failures) = (outcome.as_ref().ok(), outcome.as_ref().err());
         let report = Report {
             results: found.map(|rows| {
-                rows.iter().map(|row| self.row(store, row, format.datacenter)).collect()
+                json::Lazy(move || {
+                    rows.iter().map(move |row| self.row(store, row, format.datacenter))
+                })
             }),
             errors: failures
                 .map(|all| all.iter().map(|(place, why)| self.failed(*place, why)).collect()),
             meta: reads.then(|| QueryMetaShape { known_leader: true, ..QueryMetaShape::default() }),
         };
-        let report = json::write(&report, format.pretty).into();
-        if outcome.is_ok() { Body::Json(report) } else { Body::RolledBack(report) }
+        let report = json::write_within(&report, format.pretty, format.headroom)?.into();
+        Ok(if outcome.is_ok() { Body::Json(report) } else { Body::RolledBack(report) })
     }
 
     fn failed(&self, op_index: usize, error: &ApplyError) -> Failed {

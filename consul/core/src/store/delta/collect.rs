@@ -11,6 +11,9 @@ use crate::entry::folded;
 use crate::store::journal::Part;
 use crate::store::{ServiceRow, Store};
 
+/// The least that an encoded row of the KV store takes beside its key and value.
+const ROW_BYTES_MIN: usize = 64;
+
 struct Collector<'a> {
     store: &'a Store,
     caller: &'a Authorizer,
@@ -29,9 +32,20 @@ impl Store {
         since: Option<u64>,
         caller: &Authorizer,
     ) -> Delta {
+        self.delta_within(subject, since, caller, usize::MAX).expect("the rows are in memory")
+    }
+
+    /// The same, or `None` as soon as its keys are known to exceed `bytes_max` on the wire. A tree may be the whole state.
+    pub(crate) fn delta_within(
+        &self,
+        subject: &Subject,
+        since: Option<u64>,
+        caller: &Authorizer,
+        bytes_max: usize,
+    ) -> Option<Delta> {
         if since.is_some_and(|since| !(self.journal.floor()..=self.modify_index()).contains(&since))
         {
-            return Delta { is_uncertain: true, ..Delta::default() };
+            return Some(Delta { is_uncertain: true, ..Delta::default() });
         }
         let mut collector = Collector {
             store: self,
@@ -45,12 +59,12 @@ impl Store {
             Subject::Node(name) => collector.node(name),
             Subject::Nodes => collector.nodes(),
             Subject::Services => collector.services(),
-            Subject::Tree(prefix) => collector.keys(prefix),
+            Subject::Tree(prefix) => collector.keys(prefix, bytes_max)?,
         }
-        Delta {
+        Some(Delta {
             is_filtered: collector.may_hide.then(|| collector.hides(subject)),
             ..collector.delta
-        }
+        })
     }
 }
 
@@ -104,10 +118,10 @@ impl Collector<'_> {
         }
     }
 
-    fn keys(&mut self, prefix: &Bytes) {
+    fn keys(&mut self, prefix: &Bytes, mut bytes_left: usize) -> Option<()> {
         let (keys, since) = (&self.store.keys, self.since);
         if self.is_old(keys.index_of_all(prefix)) {
-            return;
+            return Some(());
         }
         let deleted = since.map(|since| keys.deleted_after(prefix, since));
         self.delta.is_uncertain = matches!(deleted, Some(None));
@@ -115,11 +129,14 @@ impl Collector<'_> {
         let deleted = deleted.flatten().into_iter().flatten().map(|key| (key, None));
         for (key, row) in deleted.chain(written.map(|(key, row)| (key, Some(row)))) {
             if self.caller.allows(Key.read(key)) {
+                let bytes = key.len() + row.map_or(0, |row| ROW_BYTES_MIN + row.value.len());
+                bytes_left = bytes_left.checked_sub(bytes)?;
                 self.delta.patches.push(Patch::Key(key.clone(), row.cloned()));
             } else {
                 self.may_hide = true;
             }
         }
+        Some(())
     }
 
     fn nodes(&mut self) {

@@ -67,6 +67,14 @@ fn a_restore_allocates_no_second_copy_of_an_unchanged_value() {
 }
 
 #[test]
+fn a_tree_that_is_too_large_for_a_view_is_not_collected() {
+    let (store, subject) = (large(), crate::store::delta::Subject::Tree(Bytes::new()));
+    let within = |bytes| store.delta_within(&subject, None, crate::acl::Authorizer::open(), bytes);
+    let length = within(usize::MAX).unwrap().encode().len();
+    assert!(within(length).is_some() && within(length / 2).is_none());
+}
+
+#[test]
 fn writes_after_a_restore_get_higher_indexes_than_the_backup_also_after_a_snapshot() {
     let (backup, mut store) = (large(), Store::default());
     restore(&mut store, &backup);
