@@ -7,6 +7,8 @@
 pub const UNCHECKED_BYTES: usize = 8 << 20;
 /// This fraction of the memory stays free for Raft, writes and small responses.
 const RESERVE_DIVISOR: u64 = 8;
+/// The unchecked buffers do not shrink with the memory, so a small agent keeps this much free, or else a quarter of its memory.
+const RESERVE_MIN: u64 = 64 << 20;
 /// A buffer grows by this fraction of its length. Capacity is not resident before it is written, so a measurement may miss it,
 /// but the unwritten capacity of all buffers fits into the reserve.
 const STEP_DIVISOR: usize = 16;
@@ -64,7 +66,8 @@ impl Headroom {
     }
 
     fn has(self, bytes: usize) -> bool {
-        (self.used)().saturating_add(bytes as u64) <= self.memory - self.memory / RESERVE_DIVISOR
+        let reserve = (self.memory / RESERVE_DIVISOR).max(RESERVE_MIN.min(self.memory / 4));
+        (self.used)().saturating_add(bytes as u64) <= self.memory - reserve
     }
 }
 
