@@ -108,9 +108,7 @@ pub(super) async fn run(
             events::list(agent, &name, (index, time(wait)), token, pretty).await.into()
         }
         AgentRequest::ClaimClients => events::claim_clients(agent).await.into(),
-        AgentRequest::ListKeys => {
-            list_keys(agent, keyring::run(agent, KeyOp::List, token).await, pretty)
-        }
+        AgentRequest::ListKeys => list_all_keys(agent, token, pretty).await,
         AgentRequest::ListLocalKeys => {
             list_keys(agent, keyring::drive(agent, KeyOp::List, true, token).await, pretty)
         }
@@ -125,6 +123,10 @@ pub(super) async fn run(
         AgentRequest::AclReport => value(pretty, &acl::report(agent)),
         AgentRequest::Ui | AgentRequest::In(..) => Response::empty(404).into(),
     }
+}
+
+async fn list_all_keys(agent: &RunningAgent, token: &Secret, pretty: bool) -> Reply {
+    list_keys(agent, keyring::run(agent, KeyOp::List, token).await, pretty)
 }
 
 fn version() -> Value {

@@ -199,7 +199,7 @@ impl<'a> Format<'a> {
     }
 
     /// [`Self::json`] for a value that grows with the state, and so may not fit into the memory.
-    fn large_json<T: Serialize>(self, value: &T) -> Result<Body, Error> {
+    pub(crate) fn large_json<T: Serialize>(self, value: &T) -> Result<Body, Error> {
         Ok(Body::Json(crate::json::write_within(value, self.pretty, self.headroom)?.into()))
     }
 }

@@ -304,7 +304,7 @@ fn a_flapping_check_displaces_only_its_own_past() {
     for (node, count) in [("quiet", CHANGES_MIN as u64), ("flapping", 1_000)] {
         for at in 0..count {
             kept.record(
-                seen(server, node, ["critical", "passing"][at as usize % 2], at),
+                seen(server, node, if at % 2 == 0 { "critical" } else { "passing" }, at),
                 Onset::Transition,
             );
             kept.shrink_to(limit);

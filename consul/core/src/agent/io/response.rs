@@ -256,7 +256,8 @@ impl Reading {
             _ => match (&request.health, self.health.as_deref()) {
                 (Some(question), Some(HealthSource { past, server, timestamp })) => {
                     let (asked, clock) = ((&**question, &self.caller), (format.now, *timestamp));
-                    format.json(&past.report(&self.store, asked, server, clock)).into()
+                    let report = past.report(&self.store, asked, server, clock);
+                    format.large_json(&report).map_or_else(Into::into, Into::into)
                 }
                 (Some(_), None) => api::Error::Failed(NOT_CAUGHT_UP.to_owned()).into(),
                 (None, _) => api::Body::Empty.into(),
