@@ -35,7 +35,7 @@ pub(super) fn run(call: &Call) -> CommandResult {
     }
     if is_unknown {
         warn(&format!(
-            "The service {service:?} has no instance that this token may read, and has had none lately. Look further back with -since=24h."
+            "The service {service:?} has no instance that this token may read, and has had none lately. A longer -since looks further back."
         ));
     }
     Ok(is_unknown.into())
@@ -67,14 +67,22 @@ impl Page<'_> {
         let Report { services, instances, outages, known_since, known_since_reason, .. } =
             self.report;
         let mut lines = vec![match window {
+            _ if services.is_empty() => "There is no service that this token may read.".to_owned(),
+            Some(window) if outages.is_empty() && self.now - local(known_since) < window => {
+                let server = shown(&self.report.server, "");
+                format!(
+                    "No instance was out of DNS since {}, but {server} knows nothing earlier.",
+                    self.time(known_since)
+                )
+            }
             Some(_) if outages.is_empty() => "No instance was out of DNS.".to_owned(),
             Some(_) => self.outages(outages, is_of_all),
-            None if services.is_empty() => {
-                "There is no service that this token may read.".to_owned()
-            }
             None if is_of_all => self.services(services),
             None => self.instances(instances),
         }];
+        if let Some(at) = self.report.restored_at.as_deref().map(|it| self.time(it)) {
+            lines.push(format!("A backup was restored at {at}. What it has changed counts as an outage only after 30 s."));
+        }
         for service in services {
             let until = service.incomplete_until.as_deref();
             if let Some(until) = until.filter(|it| self.now - local(it) < window.unwrap_or(HOUR)) {

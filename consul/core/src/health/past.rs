@@ -117,6 +117,8 @@ pub(super) enum Beginning {
     Snapshot,
     /// It has forgotten instances to stay within [`BYTES_MAX`].
     Memory,
+    /// It has not caught up with a leader yet, and so has no records.
+    Behind,
 }
 
 /// All records. A clone is cheap, so a report is made from one without the lock of the agent.
@@ -125,6 +127,8 @@ pub(crate) struct Past {
     pub(super) records: OrdMap<Arc<Key>, Arc<Record>>,
     pub(super) known_since: u64,
     pub(super) beginning: Beginning,
+    /// The time of a restore whose differences are still held back.
+    pub(super) restored_at: Option<u64>,
 }
 
 /// A [`Past`] with the indexes that keep it within its memory.

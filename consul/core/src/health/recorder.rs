@@ -8,7 +8,7 @@ use uwasa_core::time::SECOND;
 use super::Health;
 use super::past::{BYTES_MAX, Beginning, BoundedPast, Key, Onset, Past, key_of};
 use super::transition_log::TransitionLog;
-use crate::store::{Observation, Store};
+use crate::store::{Condition, Observation, Store};
 
 /// After a restore, the agents have this long to bring the catalog up to date. Until then it shows the health at the time of the
 /// backup, which says nothing about the instances.
@@ -38,9 +38,8 @@ pub(crate) struct Recorder {
     beginning: Beginning,
     /// A term, and how far the wall clock is ahead of the cluster time in it. Cluster time stands still between two leaders.
     clock: Option<(u64, u64)>,
-    /// What a restore has changed and no agent has corrected yet.
-    restored: BTreeMap<Key, Observation>,
-    restored_at: u64,
+    /// What a restore has changed and no agent has corrected yet: the condition before the restore, and the present one.
+    restored: BTreeMap<Key, (Condition, Observation)>,
     log: TransitionLog,
 }
 
@@ -64,17 +63,24 @@ impl Recorder {
 
     /// Does what has become due by this time since 1970.
     pub(crate) fn advance(&mut self, wall: u64, leads: bool) {
-        if !self.restored.is_empty() && wall.abs_diff(self.restored_at) >= RESTORE_GRACE {
-            for seen in std::mem::take(&mut self.restored).into_values() {
+        let restored_at = self.kept.as_mut().map(|it| &mut it.past.restored_at);
+        if restored_at.and_then(|it| it.take_if(|at| wall.abs_diff(*at) >= RESTORE_GRACE)).is_some()
+        {
+            for (_, mut seen) in std::mem::take(&mut self.restored).into_values() {
+                if seen.condition.health != Health::Passing {
+                    seen.condition.why =
+                        format!("a backup was restored: {}", seen.condition.why).into();
+                }
                 self.record(seen, Onset::Transition, wall, leads);
             }
         }
         self.log.advance(wall);
     }
 
-    /// `None`: the server has not caught up yet.
-    pub(crate) fn past(&self) -> Option<&Past> {
-        self.kept.as_ref().map(|it| &it.past)
+    /// What the server knows at this time since 1970.
+    pub(crate) fn past(&self, wall: u64) -> Past {
+        let unknown = || BoundedPast::since(wall, Beginning::Behind).past;
+        self.kept.as_ref().map_or_else(unknown, |it| it.past.clone())
     }
 
     fn set_clock(&mut self, update: &Update<'_>) {
@@ -101,10 +107,10 @@ impl Recorder {
     }
 
     fn observe(&mut self, seen: &Observation, update: &Update<'_>) {
-        let is_correction = !self.restored.is_empty()
-            && self.restored.remove(&key_of(&seen.service, &seen.node, &seen.id)).is_some();
-        let onset =
-            if seen.is_new && !is_correction { Onset::Registration } else { Onset::Transition };
+        if !self.restored.is_empty() && self.hold(seen, None) {
+            return;
+        }
+        let onset = if seen.is_new { Onset::Registration } else { Onset::Transition };
         let at = seen.at.saturating_add(self.clock.map_or(0, |(_, offset)| offset));
         let seen = Observation { at: at.min(update.wall), ..seen.clone() };
         self.record(seen, onset, update.wall, update.leads);
@@ -120,27 +126,40 @@ impl Recorder {
 
     /// Holds back the differences between the catalog and the backup that has replaced it.
     fn note_restore(&mut self, &Update { before, after, wall, .. }: &Update<'_>) {
-        let mut differences = Vec::new();
+        let Some(kept) = &mut self.kept else { return };
+        kept.past.restored_at = Some(wall);
+        // An instance that has no record, and passes in the backup, has nothing to correct.
+        let records = kept.past.records.clone();
+        let restored = after.health_of_instances().filter(|(row, health)| {
+            *health != Health::Passing
+                || !self.restored.is_empty()
+                || records.contains_key(&key_of(&row.service.name, &row.node, &row.service.id))
+        });
+        let mut all = Vec::from_iter(
+            restored.flat_map(|(row, _)| after.observe(&row.node, [row].into_iter())),
+        );
         for row in before.services().all() {
             let node = before.nodes().get(&row.node).map_or(&row.node, |it| &it.node.name);
-            differences.extend(after.observe_removed(node, &row.service.id, &row.service.name));
+            all.extend(after.observe_removed(node, &row.service.id, &row.service.name));
         }
-        for (row, health) in after.health_of_instances() {
-            // Only a record says that an instance has not always been passing.
-            let key = key_of(&row.service.name, &row.node, &row.service.id);
-            let is_known = self.past().is_some_and(|it| it.records.contains_key(&key));
-            if health != Health::Passing || is_known || self.restored.contains_key(&key) {
-                differences.extend(after.observe(&row.node, [row].into_iter()));
-            }
+        for seen in all {
+            let Observation { service, node, id, .. } = &seen;
+            let present =
+                || before.observe(node, before.services().get(node, id).into_iter()).next();
+            let former = before.observe_removed(node, id, service).or_else(present);
+            self.hold(&Observation { at: wall, ..seen }, former.map(|it| it.condition));
         }
-        self.restored_at = wall;
-        for mut seen in differences {
-            if seen.condition.health != Health::Passing {
-                seen.condition.why =
-                    format!("a backup was restored: {}", seen.condition.why).into();
-            }
-            let key = key_of(&seen.service, &seen.node, &seen.id);
-            self.restored.insert(key, Observation { at: wall, ..seen });
+    }
+
+    /// Keeps an observation back for as long as its instance differs from how it was before a restore, because an agent may need several
+    /// entries to correct it. `former` is that condition, if the restore has only just happened. Returns whether the observation is dealt with.
+    fn hold(&mut self, seen: &Observation, former: Option<Condition>) -> bool {
+        let key = key_of(&seen.service, &seen.node, &seen.id);
+        let held = self.restored.remove(&key).map(|(former, held)| (former, held.at));
+        let Some((former, at)) = held.or_else(|| Some((former?, seen.at))) else { return false };
+        if !former.is_like(&seen.condition) {
+            self.restored.insert(key, (former, Observation { at, ..seen.clone() }));
         }
+        true
     }
 }

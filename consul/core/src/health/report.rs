@@ -46,6 +46,8 @@ pub struct Report {
     pub known_since: String,
     /// What has happened at that time.
     pub known_since_reason: String,
+    /// A backup has just been restored at this time, and what it has changed is not yet among the outages.
+    pub restored_at: Option<String>,
     /// The services that were asked for, the worst first.
     pub services: Vec<Service>,
     /// The instances, the worst first, if one service was asked for.
@@ -150,7 +152,11 @@ impl Past {
                 Beginning::Start => format!("the start of {server}"),
                 Beginning::Snapshot => format!("when {server} caught up from a snapshot"),
                 Beginning::Memory => format!("because {server} has no memory for older changes"),
+                Beginning::Behind => {
+                    format!("because {server} has not caught up with a leader yet")
+                }
             },
+            restored_at: self.restored_at.map(|at| reporter.time(at)),
             services: reporter.services(),
             instances: if question.service.is_empty() { Vec::new() } else { reporter.instances() },
             outages: question.since.map(|it| reporter.outages(it)).unwrap_or_default(),
@@ -305,14 +311,14 @@ impl<'a> Reporter<'a> {
                 }
             }
         }
-        if self.past.beginning == Beginning::Memory {
+        if matches!(self.past.beginning, Beginning::Memory | Beginning::Behind) {
             all.extend(self.forgotten_outages().map(|it| (0, it)));
         }
         all.order_by_key(|(at, _)| *at);
         all.into_iter().map(|(_, outage)| outage).collect()
     }
 
-    /// The outages that still last, although their records have had to make room.
+    /// The outages that still last, although the server has no record of them.
     fn forgotten_outages(&self) -> impl Iterator<Item = Outage> {
         let (store, wanted) = (self.store, folded(&self.question.service));
         let out = store.health_of_instances().filter(move |(row, health)| {

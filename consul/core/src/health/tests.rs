@@ -76,7 +76,7 @@ impl Server {
         self.recorder.advance(self.wall, false);
         let clock: (_, fn(std::time::Duration) -> String) =
             (self.wall, |it| it.as_secs().to_string());
-        self.recorder.past().unwrap().report(&self.store, (question, caller), "s1", clock)
+        self.recorder.past(self.wall).report(&self.store, (question, caller), "s1", clock)
     }
 
     fn report(&mut self, service: &str) -> Report {
@@ -243,6 +243,7 @@ fn a_server_dates_nothing_that_it_replays_or_gets_in_a_snapshot() {
     for status in ["critical", "passing", "critical"] {
         server.commit(1, instance("a", "web", status, "old"));
     }
+    assert_eq!(server.outages("web"), ["a ?..? service:web critical: old"]);
     server.is_behind = false;
     server.commit(7, node_check("a", "disk", "passing", ""));
     server.commit(9, instance("a", "web", "passing", ""));
@@ -291,6 +292,34 @@ fn a_restore_invents_no_outage_but_shows_what_it_has_lost_for_good() {
     server.wall += RESTORE_GRACE;
     let lost = "external 10..? a backup was restored: deregistered with its node".to_owned();
     assert_eq!(server.outages("web"), [before, vec![lost]].concat());
+}
+
+#[test]
+fn a_half_corrected_instance_has_no_outage_after_a_restore() {
+    let server = &mut with_web(&["a", "retired"]);
+    server.commit(2, instance("a", "web", "critical", "x"));
+    for node in ["a", "retired"] {
+        server.commit(2, node_check(node, "serfHealth", "critical", ""));
+    }
+    let backup = server.store.clone();
+    let repair = |server: &mut Server, second| {
+        for node in ["a", "retired"] {
+            server.commit(second, node_check(node, "serfHealth", "passing", ""));
+        }
+        server.commit(second, instance("a", "web", "passing", ""));
+        server.commit(second, removal("retired", Some("web"), None));
+    };
+    repair(server, 3);
+    let before = server.outages("web");
+    server.restore(10, &backup);
+    assert_eq!(server.report("web").restored_at.as_deref(), Some("10"));
+    repair(server, 11);
+    server.commit(12, instance("a", "web", "critical", "real"));
+    server.wall += RESTORE_GRACE;
+    assert_eq!(
+        server.outages("web"),
+        [before, vec!["a 12..? service:web critical: real".into()]].concat()
+    );
 }
 
 #[test]
@@ -347,7 +376,8 @@ fn the_last_change_of_each_instance_is_its_present_health() {
             let present = BTreeMap::from_iter(
                 server.store.health_of_instances().map(|(row, it)| (key(row), it)),
             );
-            let records = server.recorder.past().unwrap().records.iter();
+            let past = server.recorder.past(0);
+            let records = past.records.iter();
             let last = records
                 .map(|(key, it)| ((**key).clone(), it.changes.back().unwrap().condition.health));
             assert_eq!(

@@ -82,7 +82,7 @@ impl Condition {
             (_, Kind::Maintenance) => {
                 format!("maintenance: \"{}\"", start(&check.notes, OUTPUT_BYTES_MAX))
             }
-            (health, _) if output.is_empty() => format!("{id} {}", health.as_str()),
+            (health, _) if output.is_empty() => format!("{id} {}, without output", health.as_str()),
             (health, _) => format!("{id} {}: {}", health.as_str(), start(output, OUTPUT_BYTES_MAX)),
         };
         let cause = crc32fast::hash(check.id.as_bytes());

@@ -21,7 +21,7 @@ pub(super) static COMMANDS: [Command; 20] = [
             Flag(
                 "since",
                 Duration,
-                "Lists each time that an instance was out of DNS within this time, such as 12h",
+                "Lists each time that an instance was out of DNS within this time, such as 12h, or 168h for a week",
             ),
         ],
         health::run,

@@ -19,7 +19,8 @@ fn an_outage_stays_text_everywhere_and_outlasts_a_change_of_the_leader() {
         |at: usize, words: &[&str]| run(&cluster.agents[at], &[&["health"], words].concat());
     for follower in cluster.followers() {
         wait_for("it has caught up", || {
-            cluster.agents[follower].try_get("/v1/uwasa/health/?stale")
+            let report = cluster.agents[follower].try_get("/v1/uwasa/health/?stale");
+            report.filter(|it| it["KnownSinceReason"].to_string().contains("the start of"))
         });
     }
     let server = &cluster.agents[leader];
@@ -65,4 +66,11 @@ fn a_single_server_knows_the_time_of_its_start_although_it_leads_before_any_time
     let report = cluster.agents[0].get("/v1/uwasa/health/");
     let since = chrono::DateTime::parse_from_rfc3339(report["KnownSince"].as_str().unwrap());
     assert!(since.unwrap().timestamp() >= before, "{report}");
+}
+
+#[test]
+fn no_absence_of_outages_is_claimed_for_a_time_that_the_server_does_not_know() {
+    let cluster = Cluster::new(1, 0);
+    let text = run(&cluster.agents[0], &["health", "-since=1h"]);
+    assert!(text.contains("knows nothing earlier"), "{text}");
 }

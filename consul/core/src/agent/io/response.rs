@@ -25,8 +25,6 @@ use crate::mutant::{Mutant, Planted};
 use crate::rpc::{DnsQuestion, RpcRequest, RpcResponse};
 use crate::store::{Applied, Snapshot, Store, Topic};
 
-const NOT_CAUGHT_UP: &str = "This server has not caught up with a leader since its start, so it knows no past of the services";
-
 /// A response that is decided, but may not be rendered yet.
 pub struct Response {
     pub(super) content: Content,
@@ -259,8 +257,7 @@ impl Reading {
                     let report = past.report(&self.store, asked, server, clock);
                     format.large_json(&report).map_or_else(Into::into, Into::into)
                 }
-                (Some(_), None) => api::Error::Failed(NOT_CAUGHT_UP.to_owned()).into(),
-                (None, _) => api::Body::Empty.into(),
+                _ => api::Body::Empty.into(),
             },
         }
     }

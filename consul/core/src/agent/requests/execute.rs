@@ -401,7 +401,7 @@ impl Requests<'_> {
         }
         let asks_health = matches!(&*task.request, RpcRequest::Api(it) if it.health.is_some());
         Reading {
-            health: asks_health.then(|| self.health.source(self.shared)).flatten(),
+            health: asks_health.then(|| self.health.source(self.shared)),
             request: Arc::clone(&task.request),
             store,
             memo: Arc::clone(self.memo),

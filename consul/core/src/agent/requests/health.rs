@@ -33,11 +33,11 @@ impl HealthHistory {
         self.0.advance(shared.wall_nanos(), shared.is_leader());
     }
 
-    /// What a report is made from; `None` until this server has caught up.
-    pub(super) fn source(&mut self, shared: &Shared) -> Option<Box<HealthSource>> {
+    /// What a report is made from.
+    pub(super) fn source(&mut self, shared: &Shared) -> Box<HealthSource> {
         self.advance(shared);
         let (server, timestamp) = (shared.settings.context.node.clone(), shared.settings.timestamp);
-        Some(Box::new(HealthSource { past: self.0.past()?.clone(), server, timestamp }))
+        Box::new(HealthSource { past: self.0.past(shared.wall_nanos()), server, timestamp })
     }
 }
 
