@@ -233,7 +233,12 @@ impl AgentHandle {
         result
     }
 
-    async fn send_event(
+    /// [`Self::user_event`] without a line in the log, which would show the payload.
+    ///
+    /// # Errors
+    ///
+    /// The same.
+    pub async fn send_event(
         &self,
         name: &str,
         payload: Bytes,

@@ -232,7 +232,7 @@ pub(crate) async fn broadcast(
     name: &str,
     payload: Bytes,
 ) -> Result<(), String> {
-    agent.gossip.lan.user_event(name, payload, false).await.map_err(|error| error.to_string())
+    agent.gossip.lan.send_event(name, payload, false).await.map_err(|error| error.to_string())
 }
 
 /// Answers `GET /v1/event/list`. The token is judged when the wait is over.

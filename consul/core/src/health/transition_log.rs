@@ -21,7 +21,8 @@ impl TransitionLog {
     /// Logs the last change of a record.
     pub(super) fn write(&mut self, key: &Key, record: &Record, wall: u64) {
         let Some(last) = record.changes.back() else { return };
-        let (health, why) = (last.condition.health, &last.condition.why);
+        let (health, why) =
+            (last.condition.health, crate::action::without_tokens(&last.condition.why));
         // The agent that has registered the instance logs that.
         if last.onset == Onset::Registration {
             return;

@@ -71,7 +71,11 @@ impl fmt::Display for Notice {
                 write!(f, "check {check:?} is now passing")
             }
             Self::Status { check, status, output } => {
-                write!(f, "check {check:?} is now {status}: {output:?}")
+                write!(
+                    f,
+                    "check {check:?} is now {status}: {:?}",
+                    crate::action::without_tokens(output)
+                )
             }
             Self::Displaced { check, from, to } => {
                 let [from, to] = [from, to].map(|id| {

@@ -32,8 +32,8 @@ enum Effect {
     Plain,
     /// The response shows the ACL object, whose id the leader may have chosen.
     WritesAcl,
-    /// The servers accept any id, so it may be a secret that was taken for an accessor.
-    DeletesAcl(Uuid),
+    /// The servers accept any id, so it may be a secret that was pasted in its place.
+    DeletesAcl(Kind, Uuid),
     /// With a hash of what is registered.
     Registers(Table, u64),
     /// The same for a row that this server does not have.
@@ -73,8 +73,8 @@ impl Intent {
     pub fn compare(&mut self, store: &Store) {
         let is_local = self.datacenter.is_empty();
         self.steps.retain_mut(|(Action { object, node, .. }, effect)| {
-            if let Effect::DeletesAcl(id) = *effect {
-                if store.acls().token(id).is_some() {
+            if let Effect::DeletesAcl(kind, id) = *effect {
+                if store.acls().create_index(kind, id).is_some() {
                     *object = id.to_string();
                 }
                 return store.acls().token_by_secret(&id.to_string()).is_none();
@@ -102,7 +102,7 @@ impl Intent {
         let line = |(mut action, effect): (Action, Effect)| {
             action.datacenter.clone_from(&self.datacenter);
             match effect {
-                Effect::Plain | Effect::DeletesAcl(_) => {}
+                Effect::Plain | Effect::DeletesAcl(..) => {}
                 Effect::WritesAcl => {
                     let shown: Value = serde_json::from_slice(body).unwrap_or_default();
                     let id = shown["AccessorID"].as_str().or(shown["ID"].as_str());
@@ -142,14 +142,14 @@ impl Registrations {
         last != Some(hash)
     }
 
-    /// Forgets each registration that may have held the row, or a row that goes with it. Only other services are safe from
-    /// the removal of a service.
+    /// Forgets a row, and with a node all rows on it.
     fn forget(&mut self, action: &Action, table: Table) {
         let key @ (node, ..) = Self::key(action, table);
         self.0.remove(&key);
-        let first = if table == Table::Services { Table::Checks } else { Table::Nodes };
-        let rows = (node, first, 0)..=(node, Table::Checks, u64::MAX);
-        self.0.extract_if(rows, |_, _| true).for_each(drop);
+        if table == Table::Nodes {
+            let rows = (node, Table::Nodes, 0)..=(node, Table::Checks, u64::MAX);
+            self.0.extract_if(rows, |_, _| true).for_each(drop);
+        }
     }
 }
 
@@ -239,9 +239,11 @@ fn of_servers(operation: &Operation) -> Option<Vec<(Action, Effect)>> {
             return Some(Vec::from_iter(steps.iter().filter_map(of_step)))
                 .filter(|it| !it.is_empty());
         }
-        Mutation::Register(wanted, definitions) => of_registration(wanted, definitions),
+        Mutation::Register(wanted, definitions) => {
+            return Some(of_registration(wanted, definitions, &()));
+        }
         Mutation::RegisterListeners(wanted, definitions, listeners) => {
-            of_registration(wanted, &(definitions, listeners))
+            return Some(of_registration(wanted, definitions, listeners));
         }
         Mutation::Deregister(gone) => match (&gone.check_id, &gone.service_id) {
             (Some(id), _) => of_row(Table::Checks, &gone.node, id, None),
@@ -272,15 +274,32 @@ fn of_row(table: Table, node: &str, id: &str, written: Option<(u64, &str)>) -> (
     }
 }
 
-/// One line, which names the service, or else the first check, or else the node.
-fn of_registration(wanted: &Registration, details: &impl Debug) -> (Action, Effect) {
+/// A line for the service and one for each check, or else one for the node. A monitor may report each check in a request of its own, so
+/// every row is compared by itself.
+fn of_registration(
+    wanted: &Registration,
+    definitions: &impl Debug,
+    listeners: &impl Debug,
+) -> Vec<(Action, Effect)> {
     let Registration { node, service, checks, .. } = wanted;
-    let all = hash(&(node, service, Vec::from_iter(checks.iter().map(without_output)), details));
-    match (service, checks.first()) {
-        (Some(it), _) => of_row(Table::Services, &node.name, &it.id, Some((all, &it.name))),
-        (None, Some(it)) => of_row(Table::Checks, &node.name, &it.id, Some((all, &it.status))),
-        (None, None) => of_row(Table::Nodes, "", &node.name, Some((all, &node.address))),
+    let (of_node, definitions) = (hash(node), hash(definitions));
+    let service = service.iter().map(|it| {
+        of_row(
+            Table::Services,
+            &node.name,
+            &it.id,
+            Some((hash(&(of_node, it, listeners)), &it.name)),
+        )
+    });
+    let checks = checks.iter().map(|it| {
+        let all = hash(&(of_node, without_output(it), definitions));
+        of_row(Table::Checks, &node.name, &it.id, Some((all, &it.status)))
+    });
+    let mut rows = Vec::from_iter(service.chain(checks));
+    if rows.is_empty() {
+        rows.push(of_row(Table::Nodes, "", &node.name, Some((of_node, &node.address))));
     }
+    rows
 }
 
 fn of_step(step: &Step) -> Option<(Action, Effect)> {
@@ -321,10 +340,13 @@ fn of_acl(mutation: &AclMutation) -> (Action, Effect) {
         AclMutation::CloneToken { id, .. } => {
             written("ACL token cloned", "original", &id.to_string())
         }
-        AclMutation::Delete(Kind::Policy, id) => plain("ACL policy deleted", &id.to_string()),
-        AclMutation::Delete(Kind::Role, id) => plain("ACL role deleted", &id.to_string()),
-        AclMutation::Delete(Kind::Token, id) => {
-            (Action::new("ACL token deleted", &abridged(*id)), Effect::DeletesAcl(*id))
+        AclMutation::Delete(kind, id) => {
+            let name = match kind {
+                Kind::Policy => "ACL policy deleted",
+                Kind::Role => "ACL role deleted",
+                Kind::Token => "ACL token deleted",
+            };
+            (Action::new(name, &abridged(*id)), Effect::DeletesAcl(*kind, *id))
         }
         AclMutation::Login(write) => match write {
             LoginWrite::PutMethod(method) => plain("ACL auth method set", &method.name),
@@ -335,7 +357,7 @@ fn of_acl(mutation: &AclMutation) -> (Action, Effect) {
             LoginWrite::UpdateRule(it) => {
                 written("ACL binding rule updated", "auth method", &it.method)
             }
-            LoginWrite::DeleteRule(id) => plain("ACL binding rule deleted", &id.to_string()),
+            LoginWrite::DeleteRule(id) => plain("ACL binding rule deleted", &abridged(*id)),
             LoginWrite::Login(it) => written("ACL login done", "auth method", &it.method),
             LoginWrite::Logout => plain("ACL logout done", ""),
         },

@@ -47,8 +47,8 @@ impl Refusal {
             _ => return None,
         };
         let accessor = match Denied::recognize(&reason) {
-            // A login gets this text for an unknown auth method too.
-            Some(Denied::UnknownToken) => Some(UNKNOWN),
+            // The ACL endpoints have the same text for an object that does not exist.
+            Some(Denied::UnknownToken) if !target.starts_with("/v1/acl/") => Some(UNKNOWN),
             Some(denied) if denied.is_unchecked() => Some(UNCHECKED),
             _ => None,
         };
@@ -61,8 +61,8 @@ impl Refusal {
 
 #[derive(Default)]
 struct Tally {
-    /// The reasons that were logged.
-    logged: Vec<String>,
+    /// The requests and reasons that were logged. HashiCorp's servers give the same reason for every key.
+    logged: Vec<[String; 2]>,
     /// The last refusal that was left out, with the number of all.
     rest: Option<(Action, Sender)>,
 }
@@ -89,9 +89,9 @@ impl Refusals {
         let has_room = self.lines < LINES_MAX;
         let has_tally = has_room || self.groups.contains_key(&group);
         let tally = self.groups.entry(group.filter(|_| has_tally)).or_default();
-        let reason = &action.detail.1;
-        if has_room && tally.logged.len() < GROUP_LINES_MAX && !tally.logged.contains(reason) {
-            tally.logged.push(reason.clone());
+        let line = [action.object.clone(), action.detail.1.clone()];
+        if has_room && tally.logged.len() < GROUP_LINES_MAX && !tally.logged.contains(&line) {
+            tally.logged.push(line);
             self.lines += 1;
             return Some(action);
         }

@@ -54,6 +54,13 @@ fn changes_are_named_without_their_secrets_and_values() {
         ("PUT agent/token/dns", json!({"Token": SECRET}), r#"agent token set: "dns""#),
         ("PUT agent/force-leave/a?prune", NONE, r#"force-leave done: "a", option "prune""#),
         ("DELETE operator/raft/peer?id=a%0A%1B", NONE, r#"Raft peer removed: "a\n\u{1b}""#),
+        (&format!("DELETE acl/policy/{SECRET}"), NONE, r#"ACL policy deleted: "0d2f6c1e…""#),
+        (&format!("DELETE acl/role/{SECRET}"), NONE, r#"ACL role deleted: "0d2f6c1e…""#),
+        (
+            &format!("DELETE acl/binding-rule/{SECRET}"),
+            NONE,
+            r#"ACL binding rule deleted: "0d2f6c1e…""#,
+        ),
         (&format!("DELETE acl/token/{SECRET}"), NONE, r#"ACL token deleted: "0d2f6c1e…""#),
     ] {
         assert_eq!(logged(&mut Registrations::default(), line, &body), expected, "{line}");
@@ -196,4 +203,45 @@ fn a_transaction_is_a_refusal_only_if_it_lacks_a_right() {
         let body = json!({"Errors": [{"OpIndex": 0, "What": what}]}).to_string();
         assert_eq!(Refusal::of("PUT", "/v1/txn", &Response::text(409, body)).is_some(), is_refusal);
     }
+}
+
+#[test]
+fn checks_that_a_monitor_reports_in_turns_are_compared_one_by_one() {
+    let known = &mut Registrations::default();
+    let mut report = |id: &str, status: &str| {
+        let check = json!({"CheckID": id, "Status": status, "ServiceID": "db"});
+        let body =
+            json!({"Node": "n", "Address": "a", "Service": {"Service": "db"}, "Check": check});
+        logged(known, "PUT catalog/register", &body)
+    };
+    let lines = ["a", "b", "a", "b"].map(|id| report(id, "passing").lines().count());
+    assert_eq!(lines, [2, 1, 0, 0]);
+    assert_eq!(
+        report("b", "critical"),
+        r#"catalog check registered: "b", status "critical", node "n""#
+    );
+}
+
+#[test]
+fn refusals_with_the_same_reason_differ_by_their_requests() {
+    let (mut refusals, denied) = (Refusals::default(), Response::text(403, "Permission denied"));
+    for key in ["/v1/kv/a", "/v1/kv/b"] {
+        assert!(
+            refusals.note(Refusal::of("GET", key, &denied).unwrap(), &sender(1, 1, "x")).is_some()
+        );
+    }
+}
+
+#[test]
+fn a_missing_acl_object_is_not_taken_for_an_unknown_caller() {
+    let accessor = |target| {
+        Refusal::of("GET", target, &Response::text(403, "ACL not found")).unwrap().accessor
+    };
+    assert_eq!(["/v1/kv/a", "/v1/acl/policy/name/a"].map(accessor), [Some("unknown"), None]);
+}
+
+#[test]
+fn the_url_in_a_checks_output_loses_its_token() {
+    let output = crate::action::without_tokens("GET http://a/?token=S&b=1: 503 token=S");
+    assert_eq!(output, "GET http://a/?token=<hidden>&b=1: 503 token=<hidden>");
 }

@@ -3,12 +3,12 @@
 
 use std::io::Read;
 
-use uwasa_consul_core::storage::history::{Action, Plan, Rows};
+use uwasa_consul_core::storage::history::{Action, Plan, Rows, Step};
 use uwasa_consul_core::store::Row;
 use uwasa_platform::encoding::decode;
 
 use super::{UndoError, common_folder, printable};
-use crate::cli::import::{self, ImportError};
+use crate::cli::import::{self, ImportError, key_problem};
 use crate::cli::text::read_all;
 use crate::cli::warn;
 
@@ -76,6 +76,7 @@ impl Scope {
                 self.outside
             ));
         }
+        warn_of_edits(plan);
         let mut beyond = deleted.filter(|step| !step.key.starts_with(&self.folder));
         if let Some(step) = beyond.next() {
             let (folder, key) = (printable(&self.folder), printable(&step.key));
@@ -85,5 +86,26 @@ impl Scope {
             ));
         }
         Ok(())
+    }
+}
+
+/// Points out what an edit by hand may have got wrong.
+fn warn_of_edits(plan: &Plan) {
+    let written =
+        || plan.0.iter().filter(|it| matches!(it.action, Action::Create | Action::Change));
+    // Many plain words, such as `true`, are valid base64.
+    if let Some(step) = written().find(|it| str::from_utf8(&it.value).is_err()) {
+        let key = printable(&step.key);
+        warn(&format!(
+            "The new value of {key} is not text. If you have typed it into the file, write it in base64."
+        ));
+    }
+    let problem = |step: &'_ Step| {
+        Some((printable(&step.key), key_problem(str::from_utf8(&step.key).ok()?)?))
+    };
+    if let Some((key, problem)) = written().find_map(problem) {
+        warn(&format!(
+            "consul kv get cannot read the key {key}, because a key must not {problem}."
+        ));
     }
 }

@@ -332,6 +332,12 @@ fn an_export_that_is_damaged_or_of_another_prefix_deletes_nothing_silently() {
             "{said}"
         );
     }
+    save(r#"[{"key": "app/colour", "value": "blue"}, {"key": "app//n"}]"#);
+    let said = run(&agent, "kv restore -from=f app/");
+    assert!(
+        said.contains("app/colour is not text") && said.contains("cannot read the key app//n"),
+        "{said}"
+    );
     save(&run(&agent, "kv export"));
     assert!(run(&agent, "kv restore -from=f app/").contains("are left out: 1."));
 }

@@ -74,6 +74,12 @@ function span(seconds) {
   return whole < 3600 ? `${Math.floor(whole / 60)} min ${whole % 60} s` : `${Math.floor(whole / 3600)} h ${Math.floor(whole / 60) % 60} min`;
 }
 
+/**
+ * Spells out the characters that could reorder or hide the words around them, as `consul health` does.
+ * @param {string} text
+ */
+const escaped = text => text.replace(/[^\P{Cc}\n\t]|\p{Bidi_Control}/gu, found => `\\u${found.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
 /** @param {string} time */
 const moment = time => h("time", { datetime: time }, clock(new Date(time)));
 
@@ -94,7 +100,7 @@ function rows({ KnownSince, Instances, Outages }, name) {
       h("span", { class: "chips" }, nodeLink(row.Node), row.ServiceID !== name && h("span", { class: "soft" }, "ID ", h("bdi", {}, row.ServiceID))),
       row.Start ? moment(row.Start) : h("span", {}, "before ", moment(KnownSince)),
       h("span", { class: "chips" }, `${row.Start ? "" : "at least "}${span(row.Seconds)}`, !row.End && badge(isAcute(row) ? "critical" : "", "still out")),
-      h("code", { class: "lines" }, row.Why),
+      h("code", { class: "lines" }, escaped(row.Why)),
     ]),
     Outages.length > shown.length && h("p", { class: "footnote", key: "more" },
       "To see all ", counted(Outages.length, "outage"), ", run ", h("code", {}, command.filter(Boolean).map(shellWord).join(" "))),

@@ -81,6 +81,10 @@ fn refusals_are_summed_up_and_the_level_debug_adds_every_request() {
     client.send("PUT", &format!("/v1/acl/clone/{ROOT}"), &NONE);
     client.send("DELETE", "/v1/kv/gone?recurse", &NONE);
     assert_eq!(line(client, "request answered", "DELETE /v1/kv/gone?recurse")["status"], 200);
+    client.put("/v1/event/fire/deploy", &json!("secret"));
+    line(client, "event fired", "deploy");
+    // Serf's own line about an event has the payload, in base64.
+    assert!(!client.log().contains("Payload"), "{}", client.log());
     client.stop(Signal::SIGTERM);
     assert_eq!(lines(client, "request refused").len(), 5);
     assert_eq!(lines(client, "more requests refused")[0]["count"], 15);
