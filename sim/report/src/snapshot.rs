@@ -5,6 +5,7 @@ mod settings;
 
 use similar::ChangeTag;
 use similar::algorithms::{Capture, Compact, Replace, myers};
+use uwasa_core::collections::Order as _;
 use uwasa_core::text::shown;
 use uwasa_sim_base::{counted, trimmed};
 use uwasa_sim_engine::results::metric_table::{
@@ -89,8 +90,11 @@ fn figures(pool: &PoolSummary<'_>) -> Vec<String> {
     if pool.writes.is_some() {
         lines.extend(figure("leader failover", pool.over(FAILOVER).quantiles(), Unit::Seconds));
         lines.extend(figure("terms with a leader", pool.over(LEADERS).quantiles(), Unit::Count));
+        // Stored files have the order of the enum, which is not the order of the tables.
+        let mut measures = Measure::ALL.to_vec();
+        measures.order();
         for zone in pool.occurrences(Kind::Zone) {
-            lines.extend(Measure::ALL.iter().filter_map(|it| of_zone(&zone, *it)).flatten());
+            lines.extend(measures.iter().filter_map(|it| of_zone(&zone, *it)).flatten());
         }
     }
     lines.extend(slowest("slowest event reaches all nodes", pool, EVENT_T100));
