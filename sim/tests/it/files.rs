@@ -191,8 +191,8 @@ fn merges_without_a_change(sweep: &str) {
     // The Markdown table is for people: its figures must stay, but its headings and legend may be reworded.
     let figures = |folder: &Path| -> Vec<String> {
         let table = fs::read_to_string(folder.join("table.md")).expect("a table");
-        let rows = table.lines().filter(|line| line.starts_with('|')).skip(2);
-        rows.map(|row| row.replace(' ', "")).collect()
+        let rows = table.lines().filter(|line| line.starts_with("| ")).skip(1);
+        rows.map(|row| row.replace([' ', '≥'], "")).collect()
     };
     assert!(figures(Path::new(part)).len() >= 2);
     assert_eq!(figures(&dir.join("whole")), figures(Path::new(part)));

@@ -22,7 +22,7 @@ pub(in crate::cli) fn rows(
     width: Option<usize>,
     verbose: bool,
 ) -> Vec<Row> {
-    let Completed { table, has_maps, overview } = completed;
+    let Completed { table, has_maps, overview, preface } = completed;
     let (mut rows, width) = (Vec::new(), width.unwrap_or(usize::MAX));
     if let Some(sweep) = overview {
         rows.extend(findings::rows(sweep.findings()));
@@ -32,6 +32,9 @@ pub(in crate::cli) fn rows(
         // Maps were asked for, so they take the place of the points.
         let points = points(sweep, width).into_iter().chain([Text::from("")]);
         rows.extend(points.map(|it| Row::new(!has_maps, it).screen_only()));
+    } else if !preface.is_empty() {
+        rows.extend(findings::rows(preface.clone()));
+        rows.push(Row::blank());
     }
     let is_main = *has_maps || overview.as_ref().is_none_or(|it| it.points.is_empty());
     let axes = manifest.grid.0.iter().filter(|it| it.values.len() > 1).count();

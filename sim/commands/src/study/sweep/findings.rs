@@ -13,6 +13,7 @@ const TOPICS: [[&str; 4]; 3] = [
 ];
 
 /// A sentence about a study, and whether it is good news.
+#[derive(Clone)]
 pub(crate) struct Finding {
     pub(crate) is_good: bool,
     pub(crate) text: String,
@@ -74,14 +75,7 @@ impl Verdicts {
         let first = self.applies.iter().position(|it| !it.is_empty());
         let Some((worst, ending)) = &self.worst else { return Vec::new() };
         let is_single = self.is_down.len() == 1;
-        let outage =
-            ending.outages().map(|text| match text.split_once('.').filter(|_| !is_single) {
-                Some((_, which)) => {
-                    format!("An outage has not ended {}.{which}", place(&self.is_down))
-                }
-                None => text,
-            });
-        let mut findings = Vec::from_iter(outage.map(|text| Finding { is_good: false, text }));
+        let mut findings = Vec::from_iter(self.outage(place));
         for (topic, ([yes, no, _, needed], holds)) in TOPICS.iter().zip(&self.holds).enumerate() {
             let is_good = !holds.contains(&false);
             let text = match (&holds[..], &self.applies[topic][..]) {
@@ -120,6 +114,16 @@ impl Verdicts {
         );
         findings.extend(self.travelling(place));
         findings
+    }
+
+    /// The sentence on the outages that have not ended.
+    pub(crate) fn outage(&self, place: &dyn Fn(&[bool]) -> String) -> Option<Finding> {
+        let text = self.worst.as_ref()?.1.outages()?;
+        let text = match text.split_once('.').filter(|_| self.is_down.len() > 1) {
+            Some((_, which)) => format!("An outage has not ended {}.{which}", place(&self.is_down)),
+            None => text,
+        };
+        Some(Finding { is_good: false, text })
     }
 
     /// The time of such an event reads "never", although it is not lost.

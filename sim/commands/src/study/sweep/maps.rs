@@ -195,7 +195,11 @@ impl Map {
                 axes.point(row * cells.len()).0.into_iter().take(down.len()).map(|it| it.1);
             table.push(labels.chain(cells.iter().map(|it| it.1[0].clone())).collect());
         }
-        let (title, seeds) = (self.title(), counted(seeds, "seed"));
+        let is_partial = self.cells.iter().flatten().any(|it| it.quantiles.seeds < seeds);
+        let (title, mut seeds) = (self.title(), counted(seeds, "seed"));
+        if is_partial {
+            seeds = format!("those of the {seeds} that have this figure");
+        }
         let mut text = format!(
             "\n{title}: the worst of {seeds}. Across: {}.\n\n{}\n",
             across.key,
@@ -259,6 +263,14 @@ mod tests {
         map.cells[1].as_mut().unwrap().is_lower_bound = true;
         assert_eq!(map.heat()[1], (Shade::Never, ["≥ 5.00 s".into(), String::new()]));
         assert_eq!(map.worst(0..2).map(|it| it.0), Some(1));
+    }
+
+    #[test]
+    fn seeds_without_the_figure_are_not_counted_as_compared() {
+        let axes = Grid(vec!["nodes=4,8".parse().unwrap()]);
+        let map = map("split_merged", &[&[Some(1.0); 2], &[Some(2.0); 2]]);
+        assert!(map.markdown(&axes, 2).contains("the worst of 2 seeds."));
+        assert!(map.markdown(&axes, 4).contains("those of the 4 seeds that have this figure."));
     }
 
     #[test]

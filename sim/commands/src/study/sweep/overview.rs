@@ -65,6 +65,13 @@ impl Overview {
         findings
     }
 
+    /// The sentence on the outages that have not ended. A shard lacks runs, so it cannot say at which points there are none.
+    pub(super) fn outage(&self, is_whole: bool) -> Option<Finding> {
+        self.verdicts.outage(&|holds| {
+            if is_whole { place(&self.axes, holds) } else { "in this shard".into() }
+        })
+    }
+
     /// What is missed at the point where the first finding changes, or else that the scenario expects nothing.
     pub(crate) fn remark(&self) -> Option<String> {
         let Some(holds) = self.verdicts.of_expectations() else {

@@ -73,9 +73,9 @@ pub(crate) struct RunRow {
     /// One for each of the root's verdicts. Rows of releases up to 0.1.6 have none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) expectations: Vec<Expectation>,
-    /// What limits the meaning of the verdicts. Rows of releases up to 0.2.0 have none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) caveats: Vec<Caveat>,
+    /// What limits the meaning of the verdicts. `None`: those of the manifest apply, because it has none or the row is of an earlier build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) caveats: Option<Vec<Caveat>>,
     /// Only rows of 0.1.7 have it. It says that all seeds shared the faults which the scenario left to chance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) warning: Option<String>,
@@ -134,7 +134,7 @@ impl RunRow {
             datacenters: rows.collect(),
             routes,
             expectations: Expectation::all(spec, run),
-            caveats: spec.caveats(),
+            caveats: Some(spec.caveats()).filter(|it| !it.is_empty()),
             warning: None,
         }
     }

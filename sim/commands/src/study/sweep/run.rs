@@ -130,7 +130,12 @@ fn run_unit(plan: &Plan, unit: usize, progress: &Progress) -> Result<Option<Stri
     let run = progress.run_weighted(&spec, plan.source.plugin, seed, None, plan.weight(unit));
     let Some(run) = run.map_err(failed)? else { return Ok(None) };
     let curves = Curve::all(&spec, &run);
-    let line = Line { unit, point: point.values(), seed, run: RunRow::of(&spec, run), curves };
+    let mut run = RunRow::of(&spec, run);
+    if !plan.manifest.caveats.is_empty() {
+        // Without the key, the row would take the caveats of the other points.
+        run.caveats.get_or_insert_default();
+    }
+    let line = Line { unit, point: point.values(), seed, run, curves };
     serde_json::to_string(&line).map(Some).map_err(|error| {
         SweepError::Input(vec![format!("cannot encode unit {unit} as JSON: {error}")])
     })

@@ -13,6 +13,7 @@ use serde::Deserialize;
 use uwasa_platform::fs as disk;
 use uwasa_sim_base::{folder, input};
 
+use super::findings::Finding;
 use super::maps::{Drawing, Map};
 use super::overview::Overview;
 use super::page::{PAGE, page};
@@ -38,6 +39,8 @@ pub(crate) struct Completed {
     pub(crate) has_maps: bool,
     /// `None` for a shard, which has only some of the runs.
     pub(crate) overview: Option<Overview>,
+    /// The outages that have not ended and the caveats, which a shard prints in place of an overview.
+    pub(crate) preface: Vec<Finding>,
 }
 
 /// A folder that takes rows.
@@ -152,7 +155,7 @@ impl Store {
         csv.write(tables.end_point())?;
         let (table, maps) = (tables.markdown(), tables.maps_markdown());
         let mut markdown = Draft::new(&self.dir, MARKDOWN)?;
-        markdown.write(tables.cautions_markdown())?;
+        markdown.write(tables.preface_markdown())?;
         markdown.write(&table)?;
         markdown.write(&maps)?;
         let table = maps.strip_prefix('\n').map_or(table, str::to_owned);
@@ -187,8 +190,8 @@ impl Store {
                 Err(SweepError::disk(&self.dir.join(JOURNAL), error))
             }
             Ok(()) | Err(_) if unknown.is_empty() => {
-                let overview = is_whole.then_some(tables.overview);
-                Ok(Completed { table, has_maps: !maps.is_empty(), overview })
+                let (preface, overview) = (tables.preface(), is_whole.then_some(tables.overview));
+                Ok(Completed { table, has_maps: !maps.is_empty(), overview, preface })
             }
             Ok(()) | Err(_) => Err(SweepError::Input(unknown)),
         }

@@ -13,6 +13,7 @@ use uwasa_sim_summary::outcome::{LONGEST, WHOLE_AGAIN};
 
 use super::charts::Score;
 use super::convergence::Convergence;
+use super::findings::Finding;
 use super::goals::Goals;
 use super::grid::{Grid, Shard};
 use super::labels::labelled;
@@ -23,7 +24,9 @@ use super::row::Line;
 use super::{Collector, Figure, Series};
 
 const ROUTES_LEGEND: &str = "A route is `from.to.request`. Each cell is the median (maximum) over the seeds; times are in \
-    seconds. `recovery`: from the end of a cut to the next answer; 0 if no client waited for a repair, `never` if an outage did not end.";
+    seconds. `≥`: an outage had not ended when some run did. `recovery`: from the end of a cut to the next answer; 0 if no client \
+    waited for a repair. It is `never` if a client got no answer after a repair, or if an outage did not end and no client had \
+    recovered from an earlier cut.";
 
 /// The headings of the first column after those that name the point and the datacenter.
 pub(super) const RUNS: &str = "runs";
@@ -101,8 +104,17 @@ impl<'a> Tables<'a> {
     }
 
     /// The paragraphs at the top of `table.md`.
-    pub(super) fn cautions_markdown(&self) -> String {
-        self.manifest.caveats.iter().map(|it| format!("**Caution:** {}\n\n", it.text)).collect()
+    pub(super) fn preface_markdown(&self) -> String {
+        let outage = self.overview.outage(self.is_whole()).map(|it| it.text + "\n\n");
+        let cautions =
+            self.manifest.caveats.iter().map(|it| format!("**Caution:** {}\n\n", it.text));
+        outage.into_iter().chain(cautions).collect()
+    }
+
+    /// The same for the terminal.
+    pub(super) fn preface(&self) -> Vec<Finding> {
+        let cautions = self.manifest.caveats.iter().map(Finding::of_caveat);
+        self.overview.outage(self.is_whole()).into_iter().chain(cautions).collect()
     }
 
     /// Adds a run. If it starts another point, returns the CSV lines of the previous one.
@@ -116,7 +128,8 @@ impl<'a> Tables<'a> {
         self.convergence.add(&line.curves, line.has_events());
         self.overview.warning = self.overview.warning.take().or_else(|| line.run.warning.clone());
         self.samples.add_run(&samples);
-        Caveat::merge(&mut self.caveats, line.run.caveats.clone());
+        let caveats = line.run.caveats.as_ref().unwrap_or(&self.manifest.caveats);
+        Caveat::merge(&mut self.caveats, caveats.clone());
         before
     }
 
@@ -211,7 +224,7 @@ impl<'a> Tables<'a> {
             let heads =
                 ["datacenter", ZONE].into_iter().chain(table::of_kind(Kind::Zone).map(|it| it.key));
             text += &format!(
-                "\n{}\n{LONGEST}, in seconds: median (worst) over the seeds. `unresolved`: figures that are lower bounds \
+                "\n{}\n{LONGEST}, in seconds: median (worst) over the seeds. `unresolved`: figures that are lower bounds (`≥`) \
                  because the outage did not end, summed over all runs. A latency is the 99th percentile of a run.\n",
                 self.table(&self.zones, heads.collect())
             );
@@ -320,8 +333,10 @@ fn client_cell(series: &Series) -> String {
     // The legend of the routes promises the maximum.
     let worst =
         if it.name.metric.kind == Kind::Route { it.quantiles.max } else { it.worst_value() };
-    let [median, worst] =
-        [it.quantiles.median, worst].map(|value| figure(value, it.unit.decimals(), ""));
+    let [median, worst] = [it.quantiles.median, worst].map(|value| {
+        let sign = if it.is_lower_bound && value.is_some() { "≥ " } else { "" };
+        format!("{sign}{}", figure(value, it.unit.decimals(), ""))
+    });
     format!("{median} ({worst})")
 }
 
