@@ -10,7 +10,7 @@ use super::field::Field;
 use super::problem::Problems;
 use super::select::Names;
 use super::units::{PPM, format_duration, parse_duration};
-use crate::{Fault, FaultKind, Nanos, NodeIndex, Work, WorkKind};
+use crate::{Effect, Fault, FaultKind, Nanos, NodeIndex, Role, Work, WorkKind};
 
 pub(super) const KEY: &str = "churn";
 const RATE: &str = "a rate such as \"10%/m\" or \"2/s\"";
@@ -127,14 +127,106 @@ pub(super) fn aim_at_present_hosts(fault: &mut Fault, step: Option<Nanos>, names
     }
 }
 
+/// When each host that departs by a crash does so.
+pub(super) fn crashes(faults: &[Placed<Fault>]) -> BTreeMap<NodeIndex, Nanos> {
+    let mut all = BTreeMap::new();
+    for it in faults.iter().filter(|it| it.path.ends_with(KEY)) {
+        all.extend(
+            it.value.kind.nature().nodes.into_iter().flatten().map(|node| (*node, it.value.at)),
+        );
+    }
+    all
+}
+
+/// Refuses a block with `cycle` if one of its phases hits a host that churn has not yet booted, or has crashed.
+pub(super) fn check_cycle(
+    phases: &[Fault],
+    crashes: &BTreeMap<NodeIndex, Nanos>,
+    names: &Names,
+    field: &Field<'_>,
+    problems: &mut Problems<'_>,
+) -> bool {
+    let first_new = names.replacements().map(|it| it.0).min();
+    let Some(first_new) = first_new.filter(|_| field.has_one_of(&["cycle"])) else { return true };
+    let is_absent = |node: NodeIndex, at| {
+        let is_new = node >= first_new && names.members().contains(&node);
+        is_new && !names.picker().has_booted(node, at)
+            || crashes.get(&node).is_some_and(|it| *it <= at)
+    };
+    let misses = |it: &Fault| {
+        it.kind.nature().nodes.into_iter().flatten().any(|node| is_absent(*node, it.at))
+    };
+    let is_wrong = phases.iter().any(misses);
+    if is_wrong {
+        field.refuse(
+            "a fault with `cycle` cannot follow the hosts that `churn` replaces: name its hosts singly, as in \
+             [\"host3\", \"host4\"], so that they stay, or keep them out of `churn.nodes`",
+            problems,
+        );
+    }
+    !is_wrong
+}
+
+/// Cancels the reboot of each host whose turn to depart comes while a crash with an end has it down. Returns the hosts that
+/// are down at their turn.
+fn cancel_reboots(
+    faults: &mut Vec<Placed<Fault>>,
+    workload: &[Placed<Work>],
+) -> BTreeSet<NodeIndex> {
+    let crashes = crashes(faults);
+    let mut turns = crashes.clone();
+    for it in workload.iter().filter(|it| it.path.ends_with(KEY)) {
+        if let WorkKind::Leave { nodes, .. } = &it.value.kind {
+            turns.extend(nodes.iter().map(|node| (*node, it.value.at)));
+        }
+    }
+    // For each host that is down before its turn, the block that has crashed it.
+    let (mut down, mut gone) = (BTreeMap::new(), BTreeSet::new());
+    faults.retain_mut(|Placed { path, value: Fault { at, kind, .. }, .. }| {
+        // In one instant, churn's crashes come before other faults, and its leaves after them.
+        let is_past = |node: &NodeIndex| turns[node] < *at || crashes.get(node) == Some(&*at);
+        if let FaultKind::Restart { nodes, .. } = kind {
+            nodes.retain(|node| {
+                let is_replaced = down.get(node) == Some(&*path) && is_past(node);
+                gone.extend(is_replaced.then_some(*node));
+                !is_replaced
+            });
+            if nodes.is_empty() {
+                return false;
+            }
+        }
+        let nature = kind.nature();
+        for node in nature.nodes.into_iter().flatten() {
+            match nature.effect {
+                Effect::Ends
+                    if !path.ends_with(KEY) && turns.contains_key(node) && !is_past(node) =>
+                {
+                    down.insert(*node, path.clone());
+                }
+                Effect::Starts { .. } if *node == Role::Down.placeholder() => down.clear(),
+                Effect::Starts { .. } => drop(down.remove(node)),
+                Effect::Ends | Effect::Moves { .. } | Effect::Suffers => {}
+            }
+        }
+        true
+    });
+    gone.extend(down.into_keys());
+    gone
+}
+
 /// Drops the departures of hosts that a fault or work has taken down before their turn. Their replacements still boot.
 pub(super) fn skip_hosts_that_are_down(
     faults: &mut Vec<Placed<Fault>>,
     workload: &mut Vec<Placed<Work>>,
     names: &Names,
 ) {
+    if names.replacements().next().is_none() {
+        return;
+    }
+    let gone = cancel_reboots(faults, workload);
     let is_moot = |path: &str, nodes: &[NodeIndex], at| {
-        path.ends_with(KEY) && nodes.iter().all(|node| names.picker().is_down(*node, at))
+        path.ends_with(KEY)
+            && nodes.iter().all(|node| gone.contains(node) || names.picker().is_down(*node, at))
     };
     faults.retain(|it| {
         !matches!(&it.value.kind, FaultKind::Crash { nodes } if is_moot(&it.path, nodes, it.value.at))

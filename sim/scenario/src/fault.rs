@@ -46,6 +46,7 @@ pub(super) fn read(
     let blocks = root.field("fault").and_then(|field| field.list("[[fault]] blocks", problems));
     let with_roles = root.field("servers").map(|_| names.with_roles());
     let names = with_roles.as_ref().unwrap_or(names);
+    let departures = crate::churn::crashes(&faults);
     for (block, field) in (0..).zip(blocks.unwrap_or_default()) {
         if is_of_servers(&field, with_roles.is_some()) {
             continue;
@@ -58,7 +59,9 @@ pub(super) fn read(
             read_one(table, (block, chance), duration, (names, on_disk), problems)
         });
         let Some(all) = read else { continue };
-        if all.first().is_none_or(|it| roles::check(it, &field, problems)) {
+        if all.first().is_none_or(|it| roles::check(it, &field, problems))
+            && crate::churn::check_cycle(&all, &departures, names, &field, problems)
+        {
             let placed = |value| Placed { place: field.place(), path: field.path.clone(), value };
             faults.extend(all.into_iter().map(placed));
         }

@@ -137,3 +137,114 @@ fn a_warm_start_begins_after_the_bootstrap() {
     let result = harness::run(&spec, 1);
     assert!(result.verdicts.iter().all(|it| it.held), "{:?}", result.verdicts);
 }
+
+#[test]
+fn a_snapshot_lists_the_figures_of_a_zone_in_the_order_of_stored_files() {
+    let dir = folder("caveats-snapshot-order");
+    let scenario = "title = 't'\nnodes = 4\nservers = 1\nseeds = 1\nduration = '12s'\nservice = [{ name = 'web' }]\n\
+        work = [{ at = '0s', read = 'k', every = '500ms' }, { at = '0s', dns = 'web' }]\n\
+        fault = [{ at = '2s', for = '8s', partition = [['host1'], ['host2..host4']] }]";
+    std::fs::write(dir.join("s.toml"), scenario).expect("written");
+    let text = uwasa_sim::snapshot(dir.join("s.toml"), &[], &[]).expect("a run");
+    let [dns, reads] = ["  DNS ", "  reads were unavailable"].map(|it| text.find(it).expect(&text));
+    assert!(dns < reads, "{text}");
+}
+
+#[test]
+fn the_table_of_a_sweep_begins_with_an_unended_outage_and_marks_its_lower_bounds() {
+    let dir = folder("caveats-unended-route");
+    let scenario = "title = 't'\nnodes = 2\nservers = 1\nseeds = 1\nduration = '20s'\n\
+        wan.fault = [{ at = '6s', for = '4s', partition = 'us' }, { at = '15s', partition = 'us' }]\n\
+        datacenter = [{ name = 'eu', work = [{ at = '4s', put = 'c', datacenter = 'us' }] }, { name = 'us' }]";
+    std::fs::write(dir.join("s.toml"), scenario).expect("written");
+    for (out, shard) in [("whole", "1/1"), ("part", "1/2")] {
+        let said =
+            said(&dir, 0, &format!("sweep s.toml --grid nodes=2,3,4 --shard {shard} --out {out}"));
+        let table = std::fs::read_to_string(dir.join(out).join("table.md")).expect("a table");
+        assert!(said.contains("An outage has not ended"), "{said}");
+        assert!(table.starts_with("An outage has not ended"), "{table}");
+        assert!(
+            table.lines().any(|it| it.contains("| eu.us.put |") && it.contains("(≥ ")),
+            "{table}"
+        );
+    }
+}
+
+#[test]
+fn a_shard_prints_its_cautions_and_rows_without_any_take_those_of_the_manifest() {
+    let dir = with_scenario(
+        "caveats-shard",
+        "nodes = 3\nservers = 1\nseeds = 1\n\
+         work = [{ at = '1s', for = '10ms', put = 'k', rate = 5000, timeout = '10ms' }]",
+    );
+    let sweep = "sweep s.toml --grid work[0].rate=100,5000";
+    assert!(said(&dir, 0, &format!("{sweep} --shard 2/2 --out part")).contains("no CPU time"));
+    said(&dir, 0, &format!("{sweep} --out whole"));
+    let read = |file: &str| std::fs::read_to_string(dir.join(file)).expect(file);
+    let table = read("whole/table.csv");
+    assert!(
+        table.lines().skip(1).all(|it| it.contains("CPU") == it.starts_with("5000,")),
+        "{table}"
+    );
+    let old = read("whole/results.jsonl").replace("\"caveats\":", "\"unknown\":");
+    std::fs::write(dir.join("whole/results.jsonl"), old).expect("written");
+    said(&dir, 0, "merge whole --out merged");
+    assert!(read("merged/table.csv").lines().skip(1).all(|it| it.contains("CPU")));
+}
+
+fn parsed(rest: &str) -> Result<Spec, String> {
+    let text = format!("title = 't'\nnodes = 10\nduration = '70s'\n{rest}");
+    Spec::parse(&text, "t.toml".as_ref(), &[]).map_err(|it| it.to_string())
+}
+
+#[test]
+fn a_host_that_churn_replaces_between_its_crash_and_its_reboot_stays_down() {
+    for exit in ["leave", "crash"] {
+        for (crash, reboots) in [
+            ("at = '10s', crash = '*', every = '5s', for = '10s'", 9),
+            ("at = '50s', crash = '*', for = '15s'", 9),
+            ("at = '50s', crash = 'b', for = '15s'", 4),
+            ("at = '50s', crash = 'b', for = '20s'", 0),
+        ] {
+            let rest = format!(
+                "regions = ['a', 'b']\nchurn = {{ rate = '10%/m', exit = '{exit}' }}\nfault = [{{ {crash} }}]"
+            );
+            let spec = parsed(&rest).expect(&rest);
+            let back = spec.root().faults.iter().filter_map(|it| it.kind.restarted());
+            assert_eq!(back.flatten().count(), reboots, "{rest}");
+            assert!(spec.root().workload.is_empty(), "{rest}");
+        }
+    }
+}
+
+#[test]
+fn a_cycle_of_hosts_that_churn_replaces_is_refused_once_with_advice_that_works() {
+    for key in ["pause", "block", "crash"] {
+        let with = |churned: &str, hosts: &str| {
+            parsed(&format!(
+                "regions = ['a', 'b']\nchurn = {{ rate = '1/4s', nodes = '{churned}' }}\n\
+                 fault = [{{ at = '10s', {key} = {hosts}, cycle = {{ on = '1s', off = '5s' }} }}]"
+            ))
+        };
+        let error = with("*", "'*'").expect_err("refused");
+        assert!(error.matches("cannot follow").count() == 1 && !error.contains("boot"), "{error}");
+        with("*", "['host3', 'host4']").expect("named hosts stay");
+        with("b", "'a'").expect("other hosts stay");
+    }
+}
+
+#[test]
+fn a_request_or_side_that_no_run_can_have_is_refused_with_the_valid_forms() {
+    let with = |name: &str| {
+        parsed(&format!("expect = [{{ figure = {{ name = '{name}', at_most = '1s' }} }}]"))
+    };
+    for (wrong, right) in [
+        ("request.put.p99", "request.write.p99"),
+        ("side.a.detected", "side.*.detected"),
+        ("side.0.detected", "side.1.detected"),
+        ("side.1.mostly_detected", "side.all.mostly_detected"),
+    ] {
+        assert!(with(wrong).expect_err(wrong).contains(right), "{wrong}");
+        with(right).expect(right);
+    }
+}

@@ -2,9 +2,12 @@
 
 use uwasa_sim_base::seconds;
 
+use crate::Measure;
 use crate::document::Value;
 use crate::field::Field;
-use crate::figures::{self, Kind, Name, Unit, VERDICT};
+use crate::figures::{
+    self, ALL_SIDES, ANY, Kind, Name, SIDE_MOSTLY_DETECTED, Subject, Unit, VERDICT,
+};
 use crate::problem::{Problems, closest};
 
 /// The bounds are in the unit of the figure.
@@ -54,7 +57,29 @@ fn read_name(field: &Field<'_>, problems: &mut Problems<'_>) -> Option<Name> {
         );
         field.refuse(format!("\"{text}\" is no figure that can be expected: {advice}"), problems);
     }
+    if let Some(advice) = name.as_ref().and_then(advice_on_subject) {
+        field.refuse(format!("no run has the figure \"{text}\": {advice}"), problems);
+        return None;
+    }
     name
+}
+
+/// The valid forms, if the name has a kind of request or a side that cannot have this figure.
+fn advice_on_subject(Name { subject, metric, .. }: &Name) -> Option<String> {
+    let (word, name) = subject.words();
+    let mut valid = if matches!(subject, Subject::Request(_)) {
+        Vec::from_iter(Measure::ALL.iter().filter_map(|it| it.request()))
+    } else if *metric == SIDE_MOSTLY_DETECTED {
+        vec![ALL_SIDES]
+    } else if matches!(subject, Subject::Side(_)) {
+        // A split into more than four parts has no figures of single sides.
+        vec![ALL_SIDES, "1", "2", "3", "4"]
+    } else {
+        return None;
+    };
+    valid.push(ANY);
+    let forms = Vec::from_iter(valid.iter().map(|it| format!("{word}.{it}.{}", metric.key)));
+    (!valid.contains(&name)).then(|| format!("write one of {}", forms.join(", ")))
 }
 
 fn bound(field: &Field<'_>, unit: Unit, problems: &mut Problems<'_>) -> Option<f64> {
