@@ -68,7 +68,7 @@ pub struct Settings {
     pub memory: u64,
     /// The largest HTTP body that a forwarded request may have been parsed from.
     pub body_max: usize,
-    /// The time since 1970 at [`Instant::ZERO`], until [`Agent::set_wall_clock`](crate::agent::Agent::set_wall_clock) corrects it. A single
+    /// The time since 1970 at the time zero of the agent, until [`Agent::set_wall_clock`](crate::agent::Agent::set_wall_clock) corrects it. A single
     /// server needs it while it opens.
     pub epoch: Duration,
     /// Formats a time since 1970 for the API.
