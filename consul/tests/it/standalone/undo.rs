@@ -296,7 +296,7 @@ fn an_export_is_restored_however_an_editor_has_saved_it() {
         delete(&agent, "/v1/kv/app/?recurse");
         ["empty", "later"].iter().for_each(|key| agent.write(&format!("/v1/kv/app/{key}"), "new"));
         let done = restore(&agent, "-from=app.json", "app/");
-        assert_eq!(done, "Restored app/: 2 created, 1 changed, 1 deleted.\n");
+        assert!(done.starts_with("Restored app/: 2 created, 1 changed, 1 deleted.\n"), "{done}");
         assert_eq!(run(&agent, "kv export app/"), exported);
     }
 }

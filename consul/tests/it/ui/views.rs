@@ -174,6 +174,12 @@ fn back_returns_to_the_same_place() {
                 ([...document.querySelectorAll('a')].findLast(it => it.textContent == '{link}'))"
         ));
         assert_ne!(place, 0);
+        // A tag only filters the instances, and the outages keep that page long enough to stay where it is.
+        if link == "on-n19" {
+            page.sees("1 shown");
+            page.eval("scrollTo(0, 0)");
+            page.until("history.state?.scroll === 0");
+        }
         page.until("scrollY < place");
         page.eval("history.back()");
         page.until("scrollY == place");
