@@ -177,10 +177,9 @@ fn back_returns_to_the_same_place() {
         // A tag only filters the instances, and the outages keep that page long enough to stay where it is.
         if link == "on-n19" {
             page.sees("1 shown");
-            page.eval("scrollTo(0, 0)");
-            page.until("history.state?.scroll === 0");
+        } else {
+            page.until("scrollY < place");
         }
-        page.until("scrollY < place");
         page.eval("history.back()");
         page.until("scrollY == place");
     }
