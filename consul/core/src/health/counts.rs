@@ -12,7 +12,7 @@ use crate::store::Store;
 pub struct ServiceCounts {
     /// The passing, warning and critical instances of each service that the caller may read.
     pub readable: BTreeMap<String, [u64; 3]>,
-    /// How many services have instances of which DNS offers none, whoever may read them.
+    /// How many services have instances of which DNS offers none. ACLs do not filter this count.
     pub without_healthy_instance: u64,
 }
 

@@ -46,7 +46,7 @@ fn path_of(target: &str) -> String {
     let two_segments = || path.match_indices('/').nth(2).map_or(path.len(), |(at, _)| at + 1);
     let (route, rest) = path.split_at(route_of(&path).map_or_else(two_segments, str::len));
     let is_safe = match route {
-        // Whoever knows the id of a prepared query can run it with the query's token.
+        // Any caller that knows the id of a prepared query can run it with the query's token.
         "/v1/query/" => rest.get(..36).is_none_or(|id| uuid::Uuid::try_parse(id).is_err()),
         "/v1/agent/token/" => TokenKind::named(rest).is_some(),
         // Legacy paths end in a secret, and callers often put one in the place of an accessor.
