@@ -119,6 +119,13 @@ pub enum ServerFact {
         /// The new version.
         version: Version,
     },
+    /// A watched prefix, service or absent key has another index at that server, but the same content.
+    Reindexed {
+        /// What has the new index.
+        target: Watched,
+        /// The new version.
+        version: Version,
+    },
     /// A lock client takes a step.
     Lock {
         /// The client.

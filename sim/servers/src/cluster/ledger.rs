@@ -447,11 +447,12 @@ impl Ledger {
             };
             // A server that has loaded a snapshot knows only an upper bound for the index of a service or an absent key.
             let is_exact = matches!(target, Watched::Key(_)) && version.content != 0;
-            let is_same = |it: Version| {
-                it.content == version.content && (it.index == version.index || !is_exact)
-            };
-            if !before.replace(version).is_some_and(is_same) {
-                facts.emit(server, ServerFact::Changed { target: *target, version });
+            match before.replace(version) {
+                Some(before) if before == version => {}
+                Some(before) if before.content == version.content && !is_exact => {
+                    facts.emit(server, ServerFact::Reindexed { target: *target, version });
+                }
+                _ => facts.emit(server, ServerFact::Changed { target: *target, version }),
             }
         }
     }

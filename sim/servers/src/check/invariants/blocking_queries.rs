@@ -159,6 +159,9 @@ impl ClusterChecker for Checker {
             ServerFact::QueryRefused => _ = self.refused_at.insert(moment.node, moment.at),
             ServerFact::WatchBegan(watch) => self.begin(moment, *watch),
             ServerFact::Changed { target, version } => self.change(moment.at, *target, *version),
+            ServerFact::Reindexed { target, version } => {
+                self.history.insert((*target, version.index, version.content));
+            }
             ServerFact::WatchEnded { watch, result, version } => {
                 let query = self.pending.remove(&(watch.target, watch.client));
                 if *result == CallResult::Ok && query.is_some_and(|it| it.outdated_since.is_some())
@@ -314,6 +317,15 @@ mod tests {
         let mut stand = waiting();
         stand.replace_cluster(10).observe(11, 0, &changed(5, 30));
         stand.observe(11, 0, &changed(6, 31));
+        assert_eq!(stand.observe(12, 3, &ended(watch(2, 5), 5, 30)).first(), "");
+    }
+
+    #[test]
+    fn a_reused_index_is_recognized_if_the_new_cluster_reached_it_without_changing_the_data() {
+        let mut stand = waiting();
+        stand.replace_cluster(10).observe(11, 0, &changed(3, 30));
+        let (target, version) = (Watched::Key(0), Version::new(5, 30));
+        stand.observe(11, 0, &ServerFact::Reindexed { target, version });
         assert_eq!(stand.observe(12, 3, &ended(watch(2, 5), 5, 30)).first(), "");
     }
 
