@@ -9,7 +9,16 @@ pub use system::{create_dir, owner, set_link_owner, set_mode, set_owner, write_a
 
 /// Waits for the disk, where the file system knows how to.
 pub fn sync(file: &File) -> io::Result<()> {
-    let synced = file.sync_all();
+    sync_with(file, File::sync_all)
+}
+
+/// [`sync`] for the content and the length of a file, but not for its times.
+pub fn sync_data(file: &File) -> io::Result<()> {
+    sync_with(file, File::sync_data)
+}
+
+fn sync_with(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {
+    let synced = call(file);
     // That was `F_FULLFSYNC`, which network file systems refuse.
     #[cfg(target_os = "macos")]
     let synced = synced.or_else(|error| {

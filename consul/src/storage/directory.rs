@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -9,11 +10,12 @@ use uwasa_agent::file::write_atomically;
 use uwasa_agent::go::errors::os_text;
 use uwasa_consul_core::raft::LogId;
 use uwasa_consul_core::storage::{self, Files, ReadFile, StorageError, WriteFile};
-use uwasa_platform::fs::{rename, sync, sync_path, write_at};
+use uwasa_platform::fs::{rename, sync_data, sync_path, write_at};
 use uwasa_platform_runtime::files;
 
 /// The files hold KV values: only the owner reads them.
 const MODE: u32 = 0o600;
+const PAGE: &[u8] = &[0; 4_096];
 
 /// A data directory.
 pub(crate) struct Directory(PathBuf);
@@ -120,12 +122,24 @@ impl WriteFile for Writable {
         write_at(&self.0, bytes, offset)
     }
 
+    fn prefill(&mut self, range: Range<u64>) -> io::Result<()> {
+        // `fallocate` would not do: the first write to each of its blocks still changes the file's metadata. The zeros are written
+        // page by page, because Linux would cache one large write in large folios, which make each small write to them costly.
+        let mut at = range.start;
+        while at < range.end {
+            let length = (PAGE.len() as u64 - at % PAGE.len() as u64).min(range.end - at);
+            write_at(&self.0, &PAGE[..usize::try_from(length).unwrap_or(PAGE.len())], at)?;
+            at += length;
+        }
+        Ok(())
+    }
+
     fn set_len(&mut self, length: u64) -> io::Result<()> {
         self.0.set_len(length)
     }
 
     fn sync(&mut self) -> io::Result<()> {
-        sync(&self.0)
+        sync_data(&self.0)
     }
 }
 

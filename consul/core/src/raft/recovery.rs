@@ -13,6 +13,7 @@ use crate::store::{Applied, Snapshot, Store, restore};
 
 /// The first content byte of a hard-state record, which holds term, vote and commit index.
 const STATE: u8 = 0xf0;
+const ZEROS: &[u8] = &[0; 512];
 
 /// Corruption within one WAL segment.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
@@ -201,7 +202,9 @@ impl RecoveredState {
     fn is_written_behind(&self, file: &[u8], at: usize, has_markers: bool) -> bool {
         // Only plausible headers are checksummed, or the search would be quadratic.
         let indexes = 1..=self.last().saturating_add(file.len() as u64);
-        (at + 1..file.len()).any(|later| {
+        // No record begins in the zeros with which a segment is prefilled.
+        let zeros = file.rchunks_exact(ZEROS.len()).take_while(|block| *block == ZEROS).count();
+        (at + 1..file.len() - zeros * ZEROS.len()).any(|later| {
             let Some((record, _)) = record::peek(file, later) else { return false };
             let is_plausible = || match record.index {
                 0 => state(record.content).is_some(),

@@ -4,6 +4,9 @@
 //! the last write can be torn, because a write begins after the one before is synced: a broken record with a marker behind
 //! it is corruption. The first marker of a segment also holds the number and length of the segment before.
 //!
+//! Zeros may follow the last record, because the writer prefills its segment. A write that is torn there leaves zeros in place of
+//! some of its blocks, as one that extends the file can.
+//!
 //! That leaves the end of the WAL, where damage looks like a torn write. The [`Watermark`], a file of its own, says how far
 //! the WAL was synced. It is written after each sync and not synced itself, so it may lag but is never ahead.
 //!

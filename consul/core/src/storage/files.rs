@@ -1,6 +1,7 @@
 //! The file operations that a server needs, and the names of its files.
 
 use std::io::{self, Read, Seek};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -73,6 +74,10 @@ impl<T: Read + Seek> ReadFile for T {}
 pub trait WriteFile: Send {
     /// Writes all bytes at an offset. After an error, some of them may be written.
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()>;
+
+    /// Writes zeros behind the end of the content. Later writes to that range change neither the length of the file nor its blocks,
+    /// so that their sync need not wait for the journal of the file system.
+    fn prefill(&mut self, range: Range<u64>) -> io::Result<()>;
 
     /// Truncates the file, or extends it with zeros.
     fn set_len(&mut self, length: u64) -> io::Result<()>;

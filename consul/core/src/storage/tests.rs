@@ -86,18 +86,18 @@ fn reopened(dir: &MemoryFiles) -> Vec<String> {
 
 fn files(dir: &MemoryFiles) -> Vec<(String, Vec<u8>)> {
     let names = dir.list(DIR).unwrap().into_iter().map(|name| format!("{DIR}/{name}"));
-    names.map(|name| (name.clone(), dir.read(&name).unwrap())).collect()
+    names.map(|name| (name.clone(), dir.written(&name).unwrap())).collect()
 }
 
 /// Calls `check` with a directory for each way in which the power can fail during `write`: any beginning of it is there,
-/// cut off or followed by zeros, or all but a beginning.
+/// cut off or followed by zeros, or all but a beginning. Each of them comes with and without prefilled zeros behind it.
 fn tear(dir: &MemoryFiles, write: impl FnOnce(), check: impl Fn(&MemoryFiles)) {
     let before = files(dir);
     write();
     let segment = numbered("log-", *numbers(dir, "log-").unwrap().last().unwrap());
     let start =
         before.iter().find(|(path, _)| *path == segment).map_or(0, |(_, bytes)| bytes.len());
-    let whole = dir.read(&segment).unwrap();
+    let whole = dir.written(&segment).unwrap();
     for at in start + 1..whole.len() {
         let zeros = |count| vec![0; count];
         let tails = [
@@ -105,7 +105,10 @@ fn tear(dir: &MemoryFiles, write: impl FnOnce(), check: impl Fn(&MemoryFiles)) {
             [&whole[..at], &zeros(whole.len() - at)].concat(),
             [&whole[..start], &zeros(at - start), &whole[at..]].concat(),
         ];
-        for torn in tails.into_iter().filter(|torn| *torn != whole) {
+        let tails = tails.into_iter().filter(|torn| *torn != whole);
+        let prefilled = |torn: Vec<u8>| [[&torn[..], &zeros(40)].concat(), torn];
+        // A write that ends in zeros is whole as soon as the bytes before those have arrived.
+        for torn in tails.flat_map(prefilled).filter(|torn| !torn.starts_with(&whole)) {
             before.iter().for_each(|(path, bytes)| dir.replace(path, bytes).unwrap());
             dir.replace(&segment, &torn).unwrap();
             check(dir);
@@ -125,6 +128,26 @@ fn a_torn_write_is_dropped_and_all_before_it_stays() {
 }
 
 #[test]
+fn small_writes_do_not_change_the_length_of_their_segment() {
+    let (dir, mut wal) = founded(1);
+    let length = || dir.read(&numbered("log-", 2)).unwrap().len();
+    put(&mut wal, 2);
+    let first = length();
+    (3..100).for_each(|index| put(&mut wal, index));
+    assert_eq!([first, length()], [256 << 10; 2]);
+    assert_eq!(reopened(&dir).len(), 98);
+}
+
+#[test]
+fn a_disk_without_room_for_the_zeros_still_takes_records() {
+    let (dir, mut wal) = founded(1);
+    dir.set_capacity(Some(dir.used() + 1_000));
+    (2..5).for_each(|index| put(&mut wal, index));
+    assert!(dir.read(&numbered("log-", 2)).unwrap().len() < 1_000);
+    assert_eq!(reopened(&dir), ["k2", "k3", "k4"]);
+}
+
+#[test]
 fn a_torn_write_commits_no_entry_that_lost_the_election() {
     let (dir, mut wal) = founded(3);
     put(&mut wal, 2);
@@ -141,7 +164,7 @@ fn a_wal_inside_a_torn_value_is_no_later_write() {
     let (dir, mut wal) = founded(1);
     put(&mut wal, 2);
     let (mut bytes, mut write) = (Vec::new(), Vec::new());
-    set("copy", &dir.read(&numbered("log-", 2)).unwrap()).encode(&mut bytes);
+    set("copy", &dir.written(&numbered("log-", 2)).unwrap()).encode(&mut bytes);
     record::put(&mut write, 3, 1, &bytes);
     tear(
         &dir,
@@ -208,7 +231,7 @@ fn zeros_before_whole_records_are_no_torn_tail_even_without_a_watermark() {
     let dir = history();
     dir.remove(WATERMARK).unwrap();
     let path = numbered("log-", 24);
-    let mut bytes = dir.read(&path).unwrap();
+    let mut bytes = dir.written(&path).unwrap();
     bytes[..512].fill(0);
     dir.replace(&path, &bytes).unwrap();
     let error = open_wal(&dir).err().unwrap().to_string();
@@ -254,7 +277,7 @@ fn a_server_without_its_identity_refuses_before_it_changes_a_file() {
     (2..=5).for_each(|index| put(&mut wal, index));
     let contents = || {
         let names = dir.list(DIR).unwrap().into_iter();
-        names.map(|name| (dir.read(&format!("{DIR}/{name}")).unwrap(), name)).collect::<Vec<_>>()
+        names.map(|name| (dir.written(&format!("{DIR}/{name}")).unwrap(), name)).collect::<Vec<_>>()
     };
     let before = contents();
     let (peer, mut rng) = (Peer::default(), Rng::from_seed([1; 32]));
@@ -282,7 +305,7 @@ fn a_closed_segment_that_lost_replacements_is_corrupt() {
     let (dir, mut wal) = founded(3);
     wal.append(2, &records((1, 1), &[(2, 1, "lost")])).unwrap();
     let path = numbered("log-", 2);
-    let early = dir.read(&path).unwrap();
+    let early = dir.written(&path).unwrap();
     wal.append(2, &records((2, 2), &[(2, 2, "k2")])).unwrap();
     wal.is_closing = true;
     wal.append(3, &records((2, 3), &[(3, 2, "k3")])).unwrap();
@@ -374,7 +397,7 @@ fn planted_bugs_of_recovery_accept_what_the_shipped_code_does_not() {
     let (dir, mut wal) = founded(3);
     wal.append(2, &records((1, 1), &[(2, 1, "lost")])).unwrap();
     wal.append(2, &records((2, 2), &[(2, 2, "k2")])).unwrap();
-    let length = dir.read(&numbered("log-", 2)).unwrap().len() as u64;
+    let length = dir.written(&numbered("log-", 2)).unwrap().len() as u64;
     dir.open_write(&numbered("log-", 2)).unwrap().set_len(length - 1).unwrap();
     assert!(keys(inspect(&dir).unwrap()).is_empty());
     assert_eq!(keys(planted(&dir, Mutant::TornAfterCommit).unwrap().0.past), ["lost"]);

@@ -1,8 +1,9 @@
-//! The WAL on disk: append-only segments `log-INDEX`, the watermark `synced`, and compaction behind snapshots.
+//! The WAL on disk: segments `log-INDEX` that are written once from start to end, the watermark `synced`, and compaction behind snapshots.
 //!
 //! [`crate::raft::wal`] has the format, and decides what recovery accepts.
 
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::StorageError;
@@ -16,6 +17,10 @@ use crate::store::Snapshot;
 
 pub(super) const PREFIX: &str = "log-";
 pub(super) const WATERMARK: &str = "server/synced";
+/// A segment is prefilled with zeros in steps of this size.
+const PREFILL_BYTES: u64 = 256 << 10;
+/// No step follows a write above this size, because such writes would gain less than the zeros cost.
+const SMALL_WRITE_BYTES: u64 = PREFILL_BYTES / 8;
 
 /// When a server takes snapshots and drops log entries. The default is what `consul` uses.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -49,6 +54,8 @@ pub(super) struct Wal {
     open: Option<OpenFiles>,
     /// The end of the segment that grows.
     end: Position,
+    /// That segment has zeros from its end up to this offset.
+    prefilled: u64,
     /// The ends of the segments before it.
     closed: Vec<Position>,
     /// The next write begins a new segment: this one is full, or the last write failed.
@@ -222,6 +229,7 @@ impl Wal {
             compaction,
             open,
             end,
+            prefilled: 0,
             closed,
             is_closing: false,
             watermark,
@@ -258,20 +266,38 @@ impl Wal {
             self.begin_segment(first)?;
         }
         let write = [&marker(self.end.offset, self.closed.last().copied()), records].concat();
-        let (offset, file) = (self.end.offset, &mut self.opened()?.segment);
-        if let Err(error) = file.write_at(offset, &write).and_then(|()| file.sync()) {
+        let (offset, zeros) = (self.end.offset, self.next_prefill(write.len() as u64));
+        let file = &mut self.opened()?.segment;
+        let written = file.write_at(offset, &write).and_then(|()| {
+            if let Some(zeros) = zeros.clone()
+                && file.prefill(zeros.clone()).is_err()
+            {
+                // A disk that is nearly full keeps its space for records.
+                let _ = file.set_len(zeros.start);
+            }
+            file.sync()
+        });
+        if let Err(error) = written {
             // If this fails too, the next segment overrides what is left.
             let _ = file.set_len(offset);
             self.is_closing = true;
             return Err(failed(&*self.files, "write", &numbered(PREFIX, self.end.segment))(error));
         }
         self.end.offset += write.len() as u64;
+        self.prefilled = zeros.map_or(self.prefilled, |zeros| zeros.end);
         self.is_closing = self.end.offset >= self.compaction.segment_bytes;
         self.since_snapshot.0 += 1;
         self.since_snapshot.1 += write.len() as u64;
         self.watermark.wrote(records, self.end);
         self.save_watermark();
         Ok(())
+    }
+
+    /// The zeros that go behind a write of this length, if that write uses up the earlier ones.
+    fn next_prefill(&self, length: u64) -> Option<Range<u64>> {
+        let (start, full) = (self.end.offset + length, self.compaction.segment_bytes);
+        let is_due = (self.prefilled..full).contains(&start) && length <= SMALL_WRITE_BYTES;
+        is_due.then(|| start..(start + 1).next_multiple_of(PREFILL_BYTES).min(full))
     }
 
     fn save_watermark(&mut self) {
@@ -287,7 +313,7 @@ impl Wal {
         let (files, open) = (Arc::clone(&self.files), self.opened()?);
         open.segment = open_segment(&*files, end).map_err(|error| error.describe(&*files))?;
         self.closed.extend((!is_same).then_some(self.end));
-        (self.end, self.is_closing) = (end, false);
+        (self.end, self.prefilled, self.is_closing) = (end, 0, false);
         Ok(())
     }
 

@@ -282,7 +282,7 @@ fn every_damaged_or_cut_file_is_named() {
     single.write_hot_key(45);
     let names = single.files.list("server").unwrap().into_iter().map(|it| format!("server/{it}"));
     for name in names.filter(|name| name.contains("log-") || name.contains("image-")) {
-        let sound = single.files.read(&name).unwrap();
+        let sound = single.files.written(&name).unwrap();
         for at in (0..sound.len()).step_by(7) {
             let mut flipped = sound.clone();
             flipped[at] ^= 0x10;
@@ -301,6 +301,25 @@ fn every_damaged_or_cut_file_is_named() {
         }
         single.files.replace(&name, &sound).unwrap();
     }
+}
+
+#[test]
+fn a_write_into_the_zeros_of_a_segment_while_it_is_read_is_no_damage() {
+    let mut single = Single::new(AMPLE);
+    single.put("app", "first");
+    let names = single.files.list("server").unwrap().into_iter();
+    let segment = format!("server/{}", names.filter(|it| it.starts_with("log-")).max().unwrap());
+    let watermark = single.files.read("server/synced").unwrap();
+    let hole = single.files.written(&segment).unwrap().len();
+    single.put("app", "second");
+    single.put("app", "third");
+    // The reader has seen the watermark and the beginning of the second write before they were written, and the rest after.
+    let mut seen = single.files.read(&segment).unwrap();
+    seen[hole..hole + 20].fill(0);
+    single.files.replace(&segment, &seen).unwrap();
+    assert!(matches!(single.before("app", Point::End), Err(HistoryError::Damaged { .. })));
+    single.files.replace("server/synced", &watermark).unwrap();
+    assert_eq!(single.before("app", Point::End).unwrap()[&b"app"[..]].value, "first");
 }
 
 #[test]
@@ -329,7 +348,7 @@ fn a_damaged_old_file_hides_only_the_changes_up_to_the_next_snapshot() {
     let deletion = single.change("app", KeyChange::DeleteAll);
     let mut refusals = 0;
     for name in single.retained() {
-        let sound = single.files.read(&name).unwrap();
+        let sound = single.files.written(&name).unwrap();
         let mut flipped = sound.clone();
         flipped[sound.len() / 3] ^= 0x10;
         let truth =

@@ -89,7 +89,8 @@ fn a_full_disk_refuses_writes_and_serves_reads() {
         put(&agent, "/v1/kv/before", &json!(1));
         // This write fills the disk and fails.
         let _ = fs::write(disk.join("filler"), vec![0; 2 << 20]);
-        let refused = (0..20)
+        // The WAL still has up to 256 KiB of prefilled zeros.
+        let refused = (0..50)
             .map(|_| agent.put("/v1/kv/during", &json!("x".repeat(8_192))))
             .find(|answer| answer.status != 200)
             .expect("there is no room");

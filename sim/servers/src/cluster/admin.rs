@@ -21,7 +21,7 @@ pub(super) type Image = Vec<(String, Vec<u8>)>;
 pub(super) fn image_of(files: &MemoryFiles) -> Image {
     let names = files.list(SERVER_DIR).unwrap_or_default().into_iter();
     let names = names.map(|name| format!("{SERVER_DIR}/{name}"));
-    names.filter_map(|name| files.read(&name).ok().map(|bytes| (name, bytes))).collect()
+    names.filter_map(|name| files.written(&name).ok().map(|bytes| (name, bytes))).collect()
 }
 
 impl Cluster {

@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use super::listing::{Listing, find, name_in};
 use crate::mutant::{Mutant, Planted};
+use crate::raft::record::{self, Next};
 use crate::raft::wal::{Corruption, Position, Watermark};
 use crate::raft::{Content, LogId, Replay};
 use crate::storage::files::{DIR, read_optional};
@@ -187,10 +188,13 @@ impl Reader<'_> {
         number: u64,
         next: Option<u64>,
     ) -> Result<bool, HistoryError> {
-        let Some((_, bytes)) = find(self.files, wal::PREFIX, number, |it| self.files.read(it))?
+        let Some((_, mut bytes)) = find(self.files, wal::PREFIX, number, |it| self.files.read(it))?
         else {
             return Ok(false);
         };
+        if next.is_none() {
+            self.drop_concurrent_writes(number, &mut bytes);
+        }
         replay.read(number, &bytes.into(), next).map_err(|corruption| {
             let problem = match corruption {
                 Corruption::Lost(end) => {
@@ -200,6 +204,20 @@ impl Reader<'_> {
             };
             HistoryError::Damaged { path: self.path_of(corruption.segment()), problem }
         })
+    }
+
+    /// A running server writes into the zeros of its last segment while that is being read. The bytes can then have a hole before
+    /// later writes, which would pass for damage. So behind what was synced beforehand, they end with the last whole record.
+    fn drop_concurrent_writes(&self, number: u64, bytes: &mut Vec<u8>) {
+        if self.synced == Position::default() || number < self.synced.segment {
+            return;
+        }
+        let synced = if number == self.synced.segment { self.synced.offset } else { 0 };
+        let mut end = usize::try_from(synced).unwrap_or(usize::MAX);
+        while let Next::Record(_, next) = record::next(bytes, end) {
+            end = next;
+        }
+        bytes.truncate(end);
     }
 
     /// Applies the entries that are known to be committed. Returns the index of a snapshot that they do not lead to.

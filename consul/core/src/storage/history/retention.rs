@@ -250,6 +250,11 @@ impl WriteFile for Writable {
         with_room(&*self.files, || self.file.write_at(offset, bytes))
     }
 
+    /// The history does not give way to zeros, which the WAL can do without.
+    fn prefill(&mut self, range: std::ops::Range<u64>) -> io::Result<()> {
+        self.file.prefill(range)
+    }
+
     fn set_len(&mut self, length: u64) -> io::Result<()> {
         with_room(&*self.files, || self.file.set_len(length))
     }

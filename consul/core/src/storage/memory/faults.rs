@@ -61,6 +61,8 @@ impl Inode {
         {
             self.rolled_back = Some(std::mem::replace(&mut self.bytes, durable));
         }
+        // A write into durable zeros is torn in the same ways as one that extends the file, but zeros follow what is left of it.
+        self.prefilled = self.synced_prefilled;
         let (synced, unsynced) = (self.synced, self.bytes.len() - self.synced);
         if unsynced > 0 {
             match rng.below(4) {

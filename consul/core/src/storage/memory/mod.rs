@@ -44,6 +44,11 @@ struct Inode {
     bytes: Vec<u8>,
     /// How many bytes are durable.
     synced: usize,
+    /// The length up to which a reader sees zeros behind `bytes`. They take no space, as on a file system that compresses, so a
+    /// full disk refuses the very next write.
+    prefilled: usize,
+    /// The durable value of `prefilled`.
+    synced_prefilled: usize,
     /// The durable bytes, if they were overwritten since.
     overwritten: Option<Vec<u8>>,
     /// The content that a power cut has rolled back, until the next write.
@@ -55,12 +60,14 @@ struct Inode {
 impl Inode {
     fn sync(&mut self) {
         (self.synced, self.overwritten) = (self.bytes.len(), None);
+        self.synced_prefilled = self.prefilled;
     }
 
     /// Truncation counts as durable at once.
     fn set_len(&mut self, length: usize) {
         self.bytes.resize(length, 0);
         self.synced = self.synced.min(length);
+        (self.prefilled, self.synced_prefilled) = (0, 0);
         if let Some(durable) = &mut self.overwritten {
             durable.truncate(length);
         }
@@ -150,6 +157,14 @@ impl MemoryFiles {
         self.disk().used()
     }
 
+    /// The content of a file without the zeros with which it is prefilled.
+    ///
+    /// # Errors
+    /// The file does not exist.
+    pub fn written(&self, name: &str) -> io::Result<Vec<u8>> {
+        Ok(self.disk().file(name)?.bytes.clone())
+    }
+
     /// Limits the bytes in all files; `Some(0)` is a disk that stays full. A write beyond the limit is cut short, and fails.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.disk().capacity = bytes;
@@ -234,7 +249,11 @@ impl Files for MemoryFiles {
     }
 
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        Ok(self.disk().file(name)?.bytes.clone())
+        let mut disk = self.disk();
+        let inode = disk.file(name)?;
+        let mut bytes = vec![0; inode.bytes.len().max(inode.prefilled)];
+        bytes[..inode.bytes.len()].copy_from_slice(&inode.bytes);
+        Ok(bytes)
     }
 
     fn open_read(&self, name: &str) -> io::Result<Box<dyn ReadFile>> {
@@ -297,6 +316,15 @@ impl WriteFile for Handle {
             inode.write_at(offset, &bytes[..bytes.len().min(room)]);
         }
         if room < bytes.len() { Err(full()) } else { Ok(()) }
+    }
+
+    fn prefill(&mut self, range: std::ops::Range<u64>) -> io::Result<()> {
+        let mut disk = self.files.changing()?;
+        if disk.free() < size(range.end - range.start) {
+            return Err(full());
+        }
+        disk.inode(self.inode)?.prefilled = size(range.end);
+        Ok(())
     }
 
     fn set_len(&mut self, length: u64) -> io::Result<()> {

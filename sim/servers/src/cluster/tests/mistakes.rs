@@ -14,7 +14,7 @@ pub(super) fn copy(world: &mut Testbed, original: usize) -> usize {
     let (from, to) = (world.files(original), world.files(clone));
     to.create_dir("server").unwrap();
     for name in from.list("server").unwrap().iter().map(|name| format!("server/{name}")) {
-        to.replace(&name, &from.read(&name).unwrap()).unwrap();
+        to.replace(&name, &from.written(&name).unwrap()).unwrap();
     }
     assert!(to.list("server").unwrap().iter().any(|name| name.starts_with("log-")));
     clone
