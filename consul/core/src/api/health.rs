@@ -21,20 +21,55 @@ pub(super) fn checks<'a>(
     selection: &Selection,
     format: Format<'_>,
 ) -> Result<Body, Error> {
-    let mut rows = on_selected_nodes(store, rows, selection);
+    let mut rows = on_selected_nodes(store, &rows, selection);
     let mut repeats = Repeats::new(store);
-    rows.iter().try_for_each(|row| repeats.check(row))?;
-    selection.sort(store, &mut rows, |row| &row.node);
-    selection.list(&schema::CHECK, rows, |row| CheckShape::of_row(store, row), format)
+    for of_node in rows.chunk_by(|one, other| std::ptr::eq(one.node, other.node)) {
+        of_node.iter().try_for_each(|it| repeats.check(it.row))?;
+        repeats.end_node();
+    }
+    selection.sort(store, &mut rows, |it| &it.row.node);
+    selection.list(&schema::CHECK, rows, |it| it.shape(store), format)
 }
 
+/// A check with its node and its instance.
+struct JoinedCheck<'a> {
+    row: &'a CheckRow,
+    node: &'a NodeRow,
+    service: Option<&'a ServiceRow>,
+}
+
+impl<'a> JoinedCheck<'a> {
+    fn shape(&self, store: &'a Store) -> CheckShape<'a> {
+        CheckShape::joined(store, self.row, &self.node.node.name, self.service)
+    }
+}
+
+/// To look up the node and the instance of each check would take half of the time of a long list, so that is done once for a node.
 fn on_selected_nodes<'a>(
-    store: &Store,
-    mut rows: Vec<&'a CheckRow>,
+    store: &'a Store,
+    rows: &[&'a CheckRow],
     selection: &Selection,
-) -> Vec<&'a CheckRow> {
-    rows.retain(|row| store.nodes().get(&row.node).is_some_and(|node| selection.fits_node(node)));
-    rows
+) -> Vec<JoinedCheck<'a>> {
+    let (mut selected, mut services) = (Vec::with_capacity(rows.len()), Vec::new());
+    for of_node in rows.chunk_by(|one, other| one.node == other.node) {
+        let name = &of_node[0].node;
+        let Some(node) = store.nodes().get(name).filter(|it| selection.fits_node(it)) else {
+            continue;
+        };
+        // A list of few checks must not pay for all instances of a large node.
+        services.clear();
+        services.extend(store.services().of_node(name).take(2 * of_node.len()));
+        selected.extend(of_node.iter().map(|&row| {
+            let id = &row.check.service_id;
+            let place =
+                (!id.is_empty()).then(|| services.binary_search_by(|it| it.service.id.cmp(id)));
+            let service = place.and_then(|it| {
+                it.map_or_else(|_| store.services().get(name, id), |at| Some(services[at]))
+            });
+            JoinedCheck { row, node, service }
+        }));
+    }
+    selected
 }
 
 /// The rows that [`checks`] lists.
@@ -43,8 +78,9 @@ pub(super) fn selected<'a>(
     rows: Vec<&'a CheckRow>,
     selection: &Selection,
 ) -> Result<Vec<&'a CheckRow>, Error> {
-    let rows = on_selected_nodes(store, rows, selection);
-    selection.select(&schema::CHECK, rows, usize::MAX, |row| CheckShape::of_row(store, row))
+    let rows = on_selected_nodes(store, &rows, selection);
+    let passed = selection.select(&schema::CHECK, rows, usize::MAX, |it| it.shape(store))?;
+    Ok(passed.into_iter().map(|it| it.row).collect())
 }
 
 pub(super) fn of_service<'a>(store: &'a Store, name: &str) -> Vec<&'a CheckRow> {

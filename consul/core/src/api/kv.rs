@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Serialize, Serializer};
 
 use super::{Body, Error, Format};
-use crate::json::Lazy;
+use crate::json::{self, Lazy};
 use crate::store::{Row, Store};
 
 /// The JSON form of a KV entry.
@@ -51,34 +51,60 @@ impl Serialize for Base64<'_> {
 
 pub(super) fn entry(store: &Store, key: &Bytes, format: Format<'_>) -> Body {
     let Some(row) = store.keys().get(key) else { return Body::Absent };
-    let usual = (!format.pretty).then(|| usual_entry(key, row)).flatten();
-    usual.unwrap_or_else(|| format.json(&[KeyShape::new(key, row, true)]))
+    if format.pretty {
+        return format.json(&[KeyShape::new(key, row, true)]);
+    }
+    let mut out = Vec::with_capacity(2 + usual_length_max(key, row));
+    out.push(b'[');
+    push_entry(&mut out, key, row);
+    out.push(b']');
+    Body::Json(out.into())
 }
 
-/// The JSON of an unlocked entry with a value, if its key needs no escapes. Looking for those would take a fifth of a read.
-fn usual_entry(key: &[u8], row: &Row) -> Option<Body> {
+/// A bound on the length of what [`push_usual_entry`] writes: names, numbers of 20 digits, the key, and the value in Base64.
+fn usual_length_max(key: &[u8], row: &Row) -> usize {
+    160 + key.len() + row.value.len().div_ceil(3) * 4
+}
+
+/// Appends the compact JSON of an entry.
+fn push_entry(out: &mut Vec<u8>, key: &Bytes, row: &Row) {
+    if is_usual(key, row) {
+        push_usual_entry(out, key, row);
+    } else {
+        out.extend(json::write(&KeyShape::new(key, row, true), false));
+    }
+}
+
+/// Whether an entry is unlocked, and its key needs no escapes.
+fn is_usual(key: &[u8], row: &Row) -> bool {
     let is_plain = |byte: &u8| {
         byte.is_ascii_alphanumeric() || matches!(byte, b'/' | b'-' | b'_' | b'.' | b':')
     };
-    (row.session.is_none() && !row.value.is_empty() && key.iter().all(is_plain)).then_some(())?;
-    let length = base64::encoded_len(row.value.len(), true)?;
-    let mut out = Vec::with_capacity(160 + key.len() + length);
+    row.session.is_none() && key.iter().all(is_plain)
+}
+
+/// Serde would look for escapes in every name and value, which takes a fifth of a read and half of a long list.
+fn push_usual_entry(out: &mut Vec<u8>, key: &[u8], row: &Row) {
     let number = |out: &mut Vec<u8>, before: &str, value: u64| {
         out.extend_from_slice(before.as_bytes());
         out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
     };
-    number(&mut out, r#"[{"LockIndex":"#, row.lock_index);
+    number(out, r#"{"LockIndex":"#, row.lock_index);
     out.extend_from_slice(br#","Key":""#);
     out.extend_from_slice(key);
-    number(&mut out, r#"","Flags":"#, row.flags);
-    out.extend_from_slice(br#","Value":""#);
-    let start = out.len();
-    out.resize(start + length, 0);
-    BASE64_STANDARD.encode_slice(&row.value, &mut out[start..]).ok()?;
-    number(&mut out, r#"","CreateIndex":"#, row.create_index);
-    number(&mut out, r#","ModifyIndex":"#, row.modify_index);
-    out.extend_from_slice(b"}]");
-    Some(Body::Json(out.into()))
+    number(out, r#"","Flags":"#, row.flags);
+    if row.value.is_empty() {
+        out.extend_from_slice(br#","Value":null"#);
+    } else {
+        out.extend_from_slice(br#","Value":""#);
+        let start = out.len();
+        out.resize(start + row.value.len().div_ceil(3) * 4, 0);
+        BASE64_STANDARD.encode_slice(&row.value, &mut out[start..]).expect("it has room");
+        out.push(b'"');
+    }
+    number(out, r#","CreateIndex":"#, row.create_index);
+    number(out, r#","ModifyIndex":"#, row.modify_index);
+    out.push(b'}');
 }
 
 pub(super) fn value(store: &Store, key: &Bytes) -> Body {
@@ -86,8 +112,23 @@ pub(super) fn value(store: &Store, key: &Bytes) -> Body {
 }
 
 pub(super) fn tree(store: &Store, prefix: &Bytes, format: Format<'_>) -> Result<Body, Error> {
-    let rows = || store.keys().all(prefix).map(|(key, row)| KeyShape::new(key, row, true));
-    if rows().next().is_none() { Ok(Body::Absent) } else { format.large_json(&Lazy(rows)) }
+    let rows = || store.keys().all(prefix);
+    if rows().next().is_none() {
+        return Ok(Body::Absent);
+    }
+    if format.pretty {
+        return format.large_json(&Lazy(|| rows().map(|(key, row)| KeyShape::new(key, row, true))));
+    }
+    let (mut out, mut entry) = (vec![b'['], Vec::new());
+    for (key, row) in rows() {
+        push_entry(&mut entry, key, row);
+        entry.push(b',');
+        format.headroom.reserve(&mut out, entry.len())?;
+        out.append(&mut entry);
+    }
+    out.pop();
+    out.push(b']');
+    Ok(Body::Json(out.into()))
 }
 
 pub(super) fn keys(
@@ -133,22 +174,22 @@ mod tests {
 
     #[test]
     fn a_usual_entry_is_written_as_its_shape_is() {
-        let written = (0..=u8::MAX).filter_map(|byte| {
-            let (key, value) =
-                (Bytes::from(vec![b'a', byte]), vec![byte; usize::from(byte)].into());
+        let usual = (0..=u8::MAX).filter(|&byte| {
+            let key = Bytes::from(vec![b'a', byte]);
             let row = Row {
-                value,
+                value: vec![byte; usize::from(byte % 50)].into(),
                 flags: u64::MAX,
                 session: None,
-                lock_index: 1,
-                create_index: 2,
-                modify_index: 3,
+                lock_index: u64::MAX,
+                create_index: u64::MAX - 1,
+                modify_index: u64::MAX - 2,
             };
-            Some((
-                usual_entry(&key, &row)?,
-                Format::new("dc1", false).json(&[KeyShape::new(&key, &row, true)]),
-            ))
+            let mut out = Vec::new();
+            push_entry(&mut out, &key, &row);
+            assert_eq!(out, json::write(&KeyShape::new(&key, &row, true), false));
+            assert!(!is_usual(&key, &row) || out.len() <= usual_length_max(&key, &row));
+            is_usual(&key, &row)
         });
-        assert_eq!(written.inspect(|(one, other)| assert_eq!(one, other)).count(), 67);
+        assert_eq!(usual.count(), 67);
     }
 }

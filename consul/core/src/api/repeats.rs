@@ -38,6 +38,11 @@ impl<'a> Repeats<'a> {
         Err(Error::TooLarge(text))
     }
 
+    /// No row of the nodes so far follows, so they need not be remembered.
+    pub(super) fn end_node(&mut self) {
+        self.seen.clear();
+    }
+
     /// An instance with its node.
     pub(super) fn instance(&mut self, node: &NodeRow, row: &'a ServiceRow) -> Result<(), Error> {
         self.add((&row.node, ""), || json::size(&NodeShape::new(node, "")))

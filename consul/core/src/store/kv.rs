@@ -59,7 +59,9 @@ impl Keys {
 
     /// All entries with this prefix, in order.
     pub fn all<'a>(&'a self, prefix: &'a [u8]) -> impl Iterator<Item = (&'a Bytes, &'a Row)> {
-        self.rows.starting_at(prefix).take_while(move |(key, _)| key.starts_with(prefix))
+        // An empty slice has a dangling pointer, for which the `memcmp` of glibc is very slow on some processors.
+        let has_prefix = move |key: &Bytes| prefix.is_empty() || key.starts_with(prefix);
+        self.rows.starting_at(prefix).take_while(move |(key, _)| has_prefix(key))
     }
 
     /// The entries whose lock is held.

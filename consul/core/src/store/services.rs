@@ -43,7 +43,7 @@ impl Services {
     /// The instance to which a check with this `service_id` belongs. The empty id stands for the node, also beside an instance
     /// that an early release has stored under that id.
     pub(crate) fn of_check(&self, node: &str, service_id: &str) -> Option<&ServiceRow> {
-        self.get(node, service_id).filter(|_| !service_id.is_empty())
+        (!service_id.is_empty()).then(|| self.get(node, service_id))?
     }
 
     /// The socket path, named ports and mesh fields of an instance, if it has any.

@@ -383,8 +383,17 @@ impl<'a> CheckShape<'a> {
 
     pub(crate) fn of_row(store: &'a Store, row: &'a CheckRow) -> Self {
         let node = store.nodes().get(&row.node).map_or(row.node.as_str(), |node| &node.node.name);
-        let service =
-            store.services().of_check(&row.node, &row.check.service_id).map(|row| &row.service);
+        Self::joined(store, row, node, store.services().of_check(&row.node, &row.check.service_id))
+    }
+
+    /// [`Self::of_row`] for a caller that has the instance of the check, and the registered spelling of its node.
+    pub(crate) fn joined(
+        store: &'a Store,
+        row: &'a CheckRow,
+        node: &'a str,
+        service: Option<&'a ServiceRow>,
+    ) -> Self {
+        let service = service.map(|row| &row.service);
         Self::new(node, &row.check, service, (row.create_index, row.modify_index))
             .defined(store.checks().definition(&row.node, &row.check.id))
             .timed(store.checks().timing(row))
