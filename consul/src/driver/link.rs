@@ -111,11 +111,7 @@ impl Driver {
         let recipient = known.unwrap_or_else(|| Recipient::new(self.pool(), Caller::Link(link)));
         let (reader, writer) = tokio::io::split(Paced::new(stream, recipient.clone()));
         let write = Box::pin(Writer::new(recipient, is_full).run(writer, outgoing));
-        tokio::select! {
-            biased;
-            done = self.read(link, reader, limit, intercept) => done,
-            done = direct::share(write) => done,
-        }
+        direct::run(self.read(link, reader, limit, intercept), write).await
     }
 
     async fn read(
@@ -168,20 +164,21 @@ impl Driver {
                     break;
                 }
             }
-            self.deliver(link, messages.drain(..), bytes);
+            self.deliver(link, messages.drain(..), bytes).await;
         }
     }
 
     /// Passes messages to the agent, whose frames have so many bytes together.
-    fn deliver(&self, link: LinkId, messages: impl Iterator<Item = Message>, bytes: usize) {
+    async fn deliver(&self, link: LinkId, messages: impl Iterator<Item = Message>, bytes: usize) {
         let queue = || {
             self.with(|agent, now| {
                 messages.for_each(|message| agent.handle(Input::Message(link, message), now));
             });
         };
-        match &self.0.raft {
-            Some(raft) if bytes <= raft::SMALL_BYTES => raft.pass_small(queue),
-            _ => queue(),
+        if bytes <= raft::SMALL_BYTES {
+            self.pass_small(queue).finish_after_response().await;
+        } else {
+            queue();
         }
     }
 

@@ -11,6 +11,7 @@ mod direct;
 mod inbox;
 mod link;
 pub(crate) mod local;
+mod memory;
 mod raft;
 mod save;
 #[cfg(test)]
@@ -41,7 +42,7 @@ use crate::egress::RenderPool;
 use crate::tls::Tls;
 use crate::{clock, rng};
 use link::Queue;
-use raft::Raft;
+use raft::{Raft, Sequel};
 pub(crate) use timings::latest_wal_write;
 use writer::Outgoing;
 
@@ -290,15 +291,27 @@ impl Driver {
         begin: impl FnOnce(&mut Agent, Instant) -> RequestId,
     ) -> Result<Response, ClusterError> {
         let (sender, result) = oneshot::channel();
-        let id = self.step(|state, now| {
-            let id = begin(&mut state.agent, now);
-            state.requests.insert(id, sender);
-            id
-        });
-        let pending = Pending(self, id);
+        let mut pending = None;
+        self.pass_small(|| {
+            self.step(|state, now| {
+                let id = begin(&mut state.agent, now);
+                state.requests.insert(id, sender);
+                pending = Some(Pending(self, id));
+            });
+        })
+        .finish();
         let result = result.await;
         std::mem::forget(pending);
         result.unwrap_or(Err(Failed::Unknown.into()))
+    }
+
+    /// Runs `queue`, and on a server perhaps the inputs that it queues. See [`Raft::pass_small`].
+    fn pass_small(&self, queue: impl FnOnce()) -> Sequel {
+        let Some(raft) = &self.0.raft else {
+            queue();
+            return Sequel::default();
+        };
+        raft.pass_small(queue)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -23,7 +23,7 @@ use crate::rpc::frame;
 const BATCH_BYTES: usize = 256 << 10;
 /// The capacity that a connection's write buffer keeps between writes.
 const IDLE_BYTES: usize = 16 << 10;
-/// The most further messages that the Raft thread encodes itself.
+/// The most further messages that are encoded outside the link's task.
 const FEW: usize = 3;
 
 pub(super) enum Outgoing {

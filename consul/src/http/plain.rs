@@ -1,5 +1,5 @@
-//! Serves plain reads without hyper, whose buffers would take most of the memory of a blocking query, and whose header maps
-//! cost more than a KV read. A connection goes to hyper with its first request that is in any way unusual.
+//! Serves plain reads and small KV writes without hyper, whose buffers would take most of the memory of a blocking query, and whose
+//! header maps cost more than a KV read. A connection goes to hyper with its first request that is in any way unusual.
 
 use std::future::poll_fn;
 use std::io;
@@ -18,6 +18,7 @@ use uwasa_consul_core::http::target::is_escaped;
 use super::access::Caller;
 use super::hangup::{Held, Holds};
 use super::head::{Fields, Head};
+use super::upload::Upload;
 use super::{HEADER_TIMEOUT, Outcome, headers, respond};
 use crate::agent::RunningAgent;
 use crate::config::Config;
@@ -34,21 +35,33 @@ const READ_BYTES: usize = 4 << 10;
 /// A body up to this size is written from the buffer of its head.
 const JOINED_BYTES_MAX: usize = 4 << 10;
 
-/// A complete `GET` of HTTP/1.1 without a body.
-struct Read<'a> {
+/// A complete request of HTTP/1.1: a `GET` without a body, or a `PUT` of a key whose body has arrived together with its head.
+struct Plain<'a> {
+    /// Of head and body.
     length: usize,
+    method: Method,
     target: &'a str,
     headers: Vec<(&'a str, &'a [u8])>,
+    body: &'a [u8],
 }
 
 fn is_framing(name: &str) -> bool {
     FRAMING.iter().any(|it| it.eq_ignore_ascii_case(name))
 }
 
-impl<'a> Read<'a> {
+/// A `Content-Length` that has only digits.
+fn decimal(value: &[u8]) -> Option<usize> {
+    value.iter().all(u8::is_ascii_digit).then(|| str::from_utf8(value).ok()?.parse().ok())?
+}
+
+impl<'a> Plain<'a> {
     fn parse(bytes: &'a [u8]) -> Option<Self> {
-        let route = bytes.strip_prefix(b"GET /v1/")?;
-        ROUTES.iter().find(|it| route.starts_with(it.as_bytes()))?;
+        let method = match bytes.strip_prefix(b"GET /v1/") {
+            Some(route) => {
+                ROUTES.iter().any(|it| route.starts_with(it.as_bytes())).then_some(Method::GET)
+            }
+            None => bytes.starts_with(b"PUT /v1/kv/").then_some(Method::PUT),
+        }?;
         let (mut request, mut slots) =
             (httparse::Request::new(&mut []), [MaybeUninit::uninit(); HEADERS_MAX]);
         let Ok(httparse::Status::Complete(length)) =
@@ -59,23 +72,31 @@ impl<'a> Read<'a> {
         let target = request.path.filter(|it| !it.bytes().any(is_escaped))?;
         (request.version == Some(1) && length <= READ_BYTES && bytes[..length].is_ascii())
             .then_some(())?;
-        let mut headers = Vec::new();
+        let (mut headers, mut announced) = (Vec::new(), None);
         for &mut httparse::Header { name, value } in request.headers {
             match (name, value) {
-                // No read depends on these.
-                ("Content-Length" | "content-length", b"0")
-                | ("Connection" | "connection", b"keep-alive" | b"Keep-Alive") => {}
+                ("Content-Length" | "content-length", _) if announced.is_none() => {
+                    announced = Some(decimal(value)?);
+                }
+                ("Connection" | "connection", b"keep-alive" | b"Keep-Alive") => {}
                 _ if is_framing(name) => return None,
                 _ => headers.push((name, value)),
             }
         }
+        let body = bytes[length..].get(..announced.unwrap_or(0))?;
+        (body.is_empty() || method == Method::PUT).then_some(())?;
+        let length = length + body.len();
         // Some clients send an empty line more, which is no request.
         let length = length + if bytes[length..].starts_with(b"\r\n") { 2 } else { 0 };
-        Some(Self { length, target, headers })
+        Some(Self { length, method, target, headers, body })
     }
 
     fn head(&self) -> Head<'_> {
-        Head { method: &Method::GET, target: self.target, fields: Fields::Borrowed(&self.headers) }
+        Head { method: &self.method, target: self.target, fields: Fields::Borrowed(&self.headers) }
+    }
+
+    fn upload(&self) -> Option<Upload> {
+        (!self.body.is_empty()).then(|| Upload::Whole(Bytes::copy_from_slice(self.body).into()))
     }
 }
 
@@ -87,13 +108,16 @@ fn is_enabled(config: &Config) -> bool {
 /// The head of a blocking query that hyper has parsed, if [`serve`] can take it over.
 pub(super) fn take_over<B>(request: &hyper::Request<B>, config: &Config) -> Option<Vec<u8>> {
     request.uri().query().filter(|it| it.contains("index="))?;
-    (request.version() == Version::HTTP_11 && is_enabled(config)).then_some(())?;
+    (request.method() == Method::GET
+        && request.version() == Version::HTTP_11
+        && is_enabled(config))
+    .then_some(())?;
     let mut head = format!("{} {} HTTP/1.1\r\n", request.method(), request.uri()).into_bytes();
     for (name, value) in request.headers() {
         head.extend([name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
     }
     head.extend(b"\r\n");
-    Read::parse(&head).is_some().then_some(head)
+    Plain::parse(&head).is_some().then_some(head)
 }
 
 /// Waits for input, without a buffer meanwhile. Returns whether there is any.
@@ -110,7 +134,7 @@ fn fill(stream: &mut Held<Paced>) -> impl Future<Output = bool> {
     })
 }
 
-/// Answers plain reads. `true`: the next request is another one, and is still unread. `false`: the caller has gone.
+/// Answers plain requests. `true`: the next request is another one, and is still unread. `false`: the caller has gone.
 ///
 /// # Errors
 /// The connection has failed, or was idle for too long.
@@ -136,13 +160,13 @@ pub(super) async fn serve(
             }
         }
         let input = std::mem::take(&mut stream.unread);
-        let read = Read::parse(&input);
-        stream.unread = input.slice(read.as_ref().map_or(0, |it| it.length)..);
-        let Some(read) = read else { break };
-        let head = read.head();
+        let request = Plain::parse(&input);
+        stream.unread = input.slice(request.as_ref().map_or(0, |it| it.length)..);
+        let Some(request) = request else { break };
+        let head = request.head();
         let Outcome { reply, is_admitted, .. } = tokio::select! {
             biased;
-            outcome = respond(agent, &head, None, caller, holds) => outcome,
+            outcome = respond(agent, &head, request.upload(), caller, holds) => outcome,
             false = fill(stream) => return Ok(false),
         };
         let (first, rest) = encode(reply.whole(), &agent.config, is_admitted);
@@ -208,14 +232,14 @@ fn append<const N: usize>(out: &mut Vec<u8>, parts: [&str; N]) {
 
 #[cfg(test)]
 mod tests {
-    use super::Read;
+    use super::Plain;
 
     #[test]
-    fn whatever_has_a_body_or_ends_its_connection_is_left_to_hyper() {
+    fn a_read_that_has_a_body_or_ends_its_connection_is_left_to_hyper() {
         let head =
             "GET /v1/kv/a?index=5 HTTP/1.1\r\nX-Consul-Token: t\r\nContent-Length: 0\r\n\r\n";
         let two = [head; 2].join("\r\n");
-        let parsed = Read::parse(two.as_bytes()).expect("a plain read");
+        let parsed = Plain::parse(two.as_bytes()).expect("a plain read");
         assert_eq!(
             (parsed.length, parsed.head().header("x-consul-token")),
             (head.len() + 2, Some("t"))
@@ -232,7 +256,30 @@ mod tests {
             ("X-Consul-Token: t", "Connection: close"),
             ("\r\n\r\n", "\r\n"),
         ] {
-            assert!(Read::parse(head.replace(usual, unusual).as_bytes()).is_none(), "{unusual}");
+            assert!(Plain::parse(head.replace(usual, unusual).as_bytes()).is_none(), "{unusual}");
+        }
+    }
+
+    #[test]
+    fn a_write_is_plain_only_with_its_whole_body_and_one_exact_length() {
+        let write = "PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 4\r\nHost: h\r\n\r\né\r\n";
+        let two = [write; 2].concat();
+        let parsed = Plain::parse(two.as_bytes()).expect("a plain write");
+        assert_eq!((parsed.length, parsed.body), (write.len(), "é\r\n".as_bytes()));
+        for (usual, unusual) in [
+            ("PUT", "GET"),
+            ("kv/a", "snapshot"),
+            (": 4", ": 5"),
+            (": 4", ": +4"),
+            (": 4", ": 4, 4"),
+            (": 4", ":"),
+            (": 4", ": 99999999999999999999999"),
+            ("Host: h", "Content-Length: 0"),
+            ("Host: h", "CONTENT-LENGTH: 0"),
+            ("Host: h", "Transfer-Encoding: chunked"),
+            ("Host: h", "Expect: 100-continue"),
+        ] {
+            assert!(Plain::parse(write.replace(usual, unusual).as_bytes()).is_none(), "{unusual}");
         }
     }
 }

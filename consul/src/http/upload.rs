@@ -5,6 +5,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use h2::RecvStream;
+use http_body_util::Full;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::sync::oneshot;
 use uwasa_agent::task;
@@ -20,6 +21,8 @@ pub(super) enum Upload {
     Connection(Incoming),
     /// In HTTP/2.
     Stream(StreamBody),
+    /// It has arrived together with its head.
+    Whole(Full<Bytes>),
 }
 
 pub(super) struct StreamBody {
@@ -64,6 +67,7 @@ impl Body for Upload {
         let StreamBody { rest, length, on_first_read } = match self.get_mut() {
             Self::Connection(body) => return Pin::new(body).poll_frame(cx).map_err(Into::into),
             Self::Stream(body) => body,
+            Self::Whole(body) => return Pin::new(body).poll_frame(cx).map_err(Into::into),
         };
         let Some(rest) = rest else { return Poll::Ready(None) };
         if let Some(stream) = on_first_read.take() {
@@ -78,6 +82,7 @@ impl Body for Upload {
     fn is_end_stream(&self) -> bool {
         match self {
             Self::Connection(body) => body.is_end_stream(),
+            Self::Whole(body) => body.is_end_stream(),
             Self::Stream(body) => body.rest.as_ref().is_none_or(RecvStream::is_end_stream),
         }
     }
@@ -85,6 +90,7 @@ impl Body for Upload {
     fn size_hint(&self) -> SizeHint {
         match self {
             Self::Connection(body) => body.size_hint(),
+            Self::Whole(body) => body.size_hint(),
             Self::Stream(StreamBody { rest: None, .. }) => SizeHint::with_exact(0),
             Self::Stream(body) => body.length.map(SizeHint::with_exact).unwrap_or_default(),
         }

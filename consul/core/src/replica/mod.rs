@@ -33,7 +33,7 @@ pub use io::{Answer, Ask, AskId, Failure, Input, Output, Settings, SnapshotView}
 pub use status::{Contact, Follower, RaftStatus, Role};
 pub(crate) use verdict::Verdict;
 
-use crate::entry::{self, Change, Command, Details, Membership, ServerChange, ServerId};
+use crate::entry::{self, Change, Command, Details, KeyChange, Membership, ServerChange, ServerId};
 use crate::mutant::{Mutant, Planted};
 use crate::raft::{self, Content, LogId, RaftNode, Ready, RecoveredState, Refused};
 use crate::store::restore::Step;
@@ -230,6 +230,28 @@ impl Replica {
     /// Whether every committed entry is applied.
     pub(crate) fn has_applied_all(&self) -> bool {
         self.raft.last_applied().index >= self.raft.committed()
+    }
+
+    /// Whether the entries that are not applied yet are few, each takes only microseconds to apply, and no snapshot is arriving. A
+    /// driver may then run this replica on a thread that must not block.
+    #[must_use]
+    pub fn has_brief_backlog(&self) -> bool {
+        const ENTRIES_MAX: u64 = 2;
+        const ENTRY_BYTES_MAX: usize = 4_096;
+        let is_brief = |index| {
+            let Some(Content::Entry(bytes)) = self.raft.content(index) else { return false };
+            bytes.len() <= ENTRY_BYTES_MAX
+                && entry::decode::<Command>(&bytes).is_ok_and(|command| {
+                    matches!(&command.change, Change::Key { change, .. } if *change != KeyChange::DeleteAll)
+                })
+        };
+        let (applied, last) = (self.store.index(), self.raft.last());
+        last <= applied + ENTRIES_MAX
+            && self.incoming.is_none()
+            && self.installing.is_none()
+            // Any entry can free the rows of an abandoned restore.
+            && (last == applied || !self.store.has_staged_restore())
+            && (applied + 1..=last).all(is_brief)
     }
 
     /// Drops all unapplied entries and restarts from the applied state, after a failed WAL write. Pending proposals

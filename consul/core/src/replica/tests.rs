@@ -1,4 +1,4 @@
-//! A follower that receives snapshots. Clusters are tested in the simulator.
+//! A follower that receives snapshots, and the backlog of a replica. Clusters are tested in the simulator.
 
 use core::time::Duration;
 
@@ -74,4 +74,41 @@ fn a_repeated_transfer_in_the_same_batch_does_not_replace_the_complete_snapshot(
     replica.handle_all(inputs, Instant::ZERO);
     sync(&mut replica, Instant::ZERO);
     assert_eq!(replica.store().keys().len() as u64, KEYS);
+}
+
+#[test]
+fn a_follower_has_no_brief_backlog_from_the_first_chunk_of_a_snapshot_until_it_is_installed() {
+    let mut replica = follower();
+    assert!(replica.has_brief_backlog());
+    for chunk in transfer() {
+        replica.handle(chunk, Instant::ZERO);
+        assert!(!replica.has_brief_backlog());
+    }
+    sync(&mut replica, Instant::ZERO);
+    assert!(replica.has_brief_backlog());
+}
+
+#[test]
+fn only_a_few_small_changes_of_single_keys_are_a_brief_backlog() {
+    let is_brief = |changes: &[KeyChange]| {
+        let (peer, election) = (Peer::default(), Duration::from_secs(1));
+        let alone = Membership::voting([(1, peer.clone())]);
+        let settings =
+            Settings { me: 1, peer, cluster: CLUSTER, election, voters_min: 1, kept: 10 };
+        let recovered = RecoveredState::new(Some(Snapshot::bootstrap(alone)));
+        let mut replica = Replica::open(settings, recovered, [1; 32], Instant::ZERO).unwrap();
+        replica.handle(Input::Timeout, Instant::ZERO);
+        sync(&mut replica, Instant::ZERO);
+        assert!(replica.is_leader());
+        for (id, change) in (0..).zip(changes) {
+            let change = Change::Key { key: "k".into(), change: change.clone() };
+            replica.handle(Input::Ask { id, ask: Ask::Change(change) }, Instant::ZERO);
+        }
+        replica.has_brief_backlog()
+    };
+    let set = |bytes| KeyChange::Set { value: vec![0; bytes].into(), flags: 0 };
+    assert!(is_brief(&[set(100), KeyChange::Delete]));
+    assert!(!is_brief(&[set(100), set(100), set(100)]));
+    assert!(!is_brief(&[set(5_000)]));
+    assert!(!is_brief(&[set(100), KeyChange::DeleteAll]));
 }

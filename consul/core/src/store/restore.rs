@@ -188,6 +188,10 @@ impl Store {
         self.replaced();
     }
 
+    pub(crate) const fn has_staged_restore(&self) -> bool {
+        self.restores.staged.is_some()
+    }
+
     /// Drops staged rows that nobody will commit. `at`: the cluster's time.
     pub(crate) fn drop_abandoned_restore(&mut self, at: u64) {
         self.restores.staged.take_if(|staged| at.saturating_sub(staged.at) > ABANDONED);

@@ -77,3 +77,21 @@ fn a_response_that_does_not_fit_into_the_memory_is_refused_and_ends_no_server() 
     }
     assert_eq!(server.get("/v1/kv/k/1?recurse").as_array().map(Vec::len), Some(5));
 }
+
+#[test]
+#[cfg(target_env = "gnu")]
+fn the_allocator_does_not_keep_the_memory_of_a_state_that_a_restore_has_replaced() {
+    let cluster = Cluster::new(1, 0);
+    let server = &cluster.agents[0];
+    let mebibytes = || {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", server.id())).unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+        line.trim_end_matches("kB").trim().parse::<u64>().unwrap() >> 10
+    };
+    run(server, &["snapshot", "save", "backup"]);
+    // Values below 128 KiB lie in glibc's heaps, and not in mappings of their own.
+    (0..480).for_each(|number| server.write(&format!("/v1/kv/{number}"), &"x".repeat(100_000)));
+    let full = mebibytes();
+    run(server, &["snapshot", "restore", "backup"]);
+    wait_for("half of the values are released", || (mebibytes() + 23 < full).then_some(()));
+}
