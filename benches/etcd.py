@@ -2,6 +2,7 @@
 """Compares three `consul` servers with three of etcd: writes and linearizable reads at the leader, from one client and from 64.
 
 Both have their default settings and sync to the same disk. The load comes from h2load, over HTTP/1.1 for `consul` and gRPC for etcd.
+One client also loads `raft-floor`, which does only the round trips and syncs that three servers need.
 """
 
 import argparse
@@ -31,7 +32,7 @@ class Cluster:
     """The arguments of h2load for each kind of load, and a count that grows with every stored write."""
 
     requests: dict[str, list[str]]
-    stored_writes: Callable[[], int]
+    stored_writes: Callable[[], int] | None
 
 
 def body_file(space: Workspace, name: str, content: bytes) -> str:
@@ -74,18 +75,28 @@ def start_etcd(space: Workspace, program: str, ips: list[str]) -> Cluster:
     return Cluster(requests, lambda: int(status(leader)["revision"]))
 
 
+def start_floor(space: Workspace, program: str, ips: list[str]) -> Cluster:
+    directory, url = space.directory("floor"), f"http://{ips[0]}:2379/"
+    space.start(directory, [program, f"{ips[0]}:2379", str(directory)])
+    wait("raft-floor answers", lambda: get(ips[0], 2379, "/"))
+    return Cluster({"writes": ["--h1", body_file(space, "value", VALUE), "-H", ":method: PUT", url], "reads": ["--h1", url]}, None)
+
+
 def rate(cluster: Cluster, kind: str, clients: int, seconds: int) -> float:
-    before = cluster.stored_writes()
+    stored = cluster.stored_writes if kind == "writes" else None
+    before = stored() if stored else 0
     words = ["h2load", f"--duration={seconds}", f"--clients={clients}", *cluster.requests[kind]]
     output = subprocess.run(words, capture_output=True, text=True, check=True).stdout
     done = int("".join(re.findall(r"(\d+) 2xx", output)))
     # gRPC reports an error with the status 200 too.
-    if not done or (kind == "writes" and cluster.stored_writes() - before < 0.99 * done):
+    if not done or (stored and stored() - before < 0.99 * done):
         raise SystemExit(f"FAILED: not all {kind} have succeeded:\n{output}")
     return done / seconds
 
 
 def cell(values: list[float], digits: int) -> str:
+    if not values:
+        return ""
     return f"{statistics.median(values):,.{digits}f} ({min(values):,.{digits}f}-{max(values):,.{digits}f})"
 
 
@@ -93,23 +104,26 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("consul")
     parser.add_argument("etcd")
-    parser.add_argument("--rounds", type=positive, default=5, help="each starts both clusters anew")
+    parser.add_argument("floor", help="the program raft-floor")
+    parser.add_argument("--rounds", type=positive, default=5, help="each starts all clusters anew")
     parser.add_argument("--seconds", type=positive, default=3, help="of each load")
     options = parser.parse_args()
     exit_on_signals()
-    sides = [(start_consul, options.consul), (start_etcd, options.etcd)]
-    rates: dict[tuple[str, int], list[list[float]]] = {load: [[], []] for load in LOADS}
+    sides = [(start_consul, options.consul), (start_etcd, options.etcd), (start_floor, options.floor)]
+    rates: dict[tuple[str, int], list[list[float]]] = {load: [[], [], []] for load in LOADS}
     for number in range(options.rounds):
-        for side in [number % 2, 1 - number % 2]:
+        # Ours runs in the middle, so that each ratio is of two runs that follow each other.
+        for side in [1, 0, 2] if number % 2 else [2, 0, 1]:
             with workspace() as space:
                 (start, program), prefix = sides[side], network(2379, 2380)
-                cluster = start(space, program, [f"{prefix}{host}" for host in [1, 2, 3]])
+                cluster = start(space, str(Path(program).resolve()), [f"{prefix}{host}" for host in [1, 2, 3]])
                 for kind, clients in LOADS:
-                    rates[kind, clients][side].append(rate(cluster, kind, clients, options.seconds))
-    print("| load | clients | Uwasa, per s | etcd, per s | Uwasa / etcd |\n|---|--:|--:|--:|--:|")
-    for (kind, clients), (ours, theirs) in rates.items():
-        ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
-        print(f"| {kind} | {clients} | {cell(ours, 0)} | {cell(theirs, 0)} | {cell(ratios, 1)} |")
+                    if clients == 1 or start is not start_floor:
+                        rates[kind, clients][side].append(rate(cluster, kind, clients, options.seconds))
+    print("| load | clients | Uwasa, per s | etcd, per s | floor, per s | Uwasa / etcd | Uwasa / floor |\n|---|--:|--:|--:|--:|--:|--:|")
+    for (kind, clients), (ours, *others) in rates.items():
+        ratios = [cell([ours[at] / other for at, other in enumerate(theirs)], 2) for theirs in others]
+        print("|", " | ".join([kind, str(clients), *(cell(it, 0) for it in [ours, *others]), *ratios]), "|")
 
 
 if __name__ == "__main__":

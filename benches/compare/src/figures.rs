@@ -181,7 +181,8 @@ pub(crate) const FIGURES: &[Figure] = figures! {
          bytes go to the client's HTTP port, with a token that has one policy";
     "secure.put_cpu" "with TLS and ACLs: CPU time per write" "µs" 0 Goal::Share(0.4), "of all four agents together, with that one client";
     "secure.put64" "with TLS and ACLs: writes, 64 clients" "per s" 0 Goal::Times(2.0), "the same on 64 connections";
-    "secure.get" "with TLS and ACLs: default reads" "per s" 0 Goal::Times(2.0), "8 clients read one key through the client agent";
+    "secure.get1" "with TLS and ACLs: reads, one client" "per s" 0 Goal::Times(2.5), "of one key through the client agent, in the default mode";
+    "secure.get" "with TLS and ACLs: default reads" "per s" 0 Goal::Times(2.0), "the same from 8 clients";
     "secure.stale" "with TLS and ACLs: `stale` reads" "per s" 0 Goal::Times(2.0), "the same with `?stale`";
     "secure.watch_memory" "watches over HTTP/2: memory for each" "KiB" 1 Goal::Share(0.5),
         "growth of the anonymous memory of all four agents. A fifth as many services as above have one stale blocking query each at the \

@@ -36,9 +36,11 @@ pub(super) fn measure(bench: &mut Bench, values: &mut Values) -> Result<(), Fail
     values.set("secure.put", puts);
     values.set("secure.put_cpu", cpu);
     values.set("secure.put64", writes(bench, &agents, 64)?.0);
-    for (key, mode) in [("secure.get", ""), ("secure.stale", "?stale")] {
+    let reads =
+        [("secure.get1", "", 1), ("secure.get", "", READERS), ("secure.stale", "?stale", READERS)];
+    for (key, mode, clients) in reads {
         let asked = request_as(TOKEN, "GET", &format!("/v1/kv/put/0{mode}"), b"");
-        values.set(key, gets(client, READERS, bench.pace.throughput, &asked)?.0);
+        values.set(key, gets(client, clients, bench.pace.throughput, &asked)?.0);
     }
     values.set("secure.anonymous", anonymous(&agents)? / MIB);
     Ok(())
