@@ -10,6 +10,10 @@ fn the_help_begins_with_the_everyday_commands() {
     let verbs = help.lines().skip_while(|it| *it != "Commands:").skip(1).take(4);
     let verbs = Vec::from_iter(verbs.filter_map(|it| it.split_whitespace().next()));
     assert_eq!(verbs, ["init", "list", "run", "why"]);
+    let lines_with = |verb| help.lines().filter(|it| it.contains(verb)).collect::<Vec<_>>();
+    for verb in ["shrink", "merge", "overlay", "papers", "audit"] {
+        assert_eq!(lines_with(verb), lines_with("Further commands"), "{help}");
+    }
 }
 
 #[test]

@@ -66,6 +66,8 @@ struct Cli {
 }
 
 const AFTER_HELP: &str = "\
+Further commands, each with its own --help: shrink, merge, and the lab's overlay, papers, audit.
+
 To begin, write a scenario with `sim init`, and run it with `sim run cluster.toml`.
 For a running cluster, use `sim init --members FILE`, and then `sim rehearse cluster.toml`.
 
@@ -77,7 +79,7 @@ Exit codes:
   4  a real run is inconclusive, for example because the machine was too busy
 130  interrupted by Ctrl-C; finished results are kept";
 
-// The help lists the verbs in this order, which begins with the everyday ones.
+// The help lists the everyday verbs in this order. `AFTER_HELP` names the hidden ones.
 #[derive(Debug, Subcommand)]
 enum Verb {
     /// Write a scenario: one to start from, a built-in one, or that of your running cluster
@@ -105,14 +107,19 @@ enum Verb {
     /// Run random scenarios, or your cluster with random faults, until an invariant is violated
     Swarm(swarm::SwarmArgs),
     /// Shrink a capsule to a smaller scenario that violates the same invariant
+    #[command(hide = true)]
     Shrink(shrink::ShrinkArgs),
     /// Merge the shards of a sweep
+    #[command(hide = true)]
     Merge(merge::MergeArgs),
     /// Plot measurements of real agents over simulated results
+    #[command(hide = true)]
     Overlay(lab::OverlayArgs),
     /// Reproduce published experiments and compare the results
+    #[command(hide = true)]
     Papers(lab::PapersArgs),
     /// Compare the gossip rules with Serf's, or score why or consul doctor, over random scenarios
+    #[command(hide = true)]
     Audit(lab::AuditArgs),
 }
 

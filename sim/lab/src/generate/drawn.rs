@@ -15,7 +15,7 @@ const PAGES: [&str; 5] = [
     include_str!("../../../../docs/sim/clusters.md"),
     include_str!("../../../../docs/sim/acls.md"),
     include_str!("../../../../docs/sim/federation.md"),
-    include_str!("../../../../docs/sim/api-clients.md"),
+    include_str!("../../scenario-keys.md"),
 ];
 
 const NOT_DRAWN: [(&str, &[&str]); 9] = [

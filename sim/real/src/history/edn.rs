@@ -1,4 +1,4 @@
-//! Writes a history as Jepsen stores it: one EDN map for the start of each call, and one for its end. docs/sim/real-history.md
+//! Writes a history as Jepsen stores it: one EDN map for the start of each call, and one for its end. sim/lab/real-runs.md
 //! describes the format.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! When liveness is demanded of real programs, and the least time that they get for each goal. docs/sim/real.md lists the goals.
+//! When liveness is demanded of real programs, and the least time that they get for each goal. sim/lab/real-runs.md lists the goals.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

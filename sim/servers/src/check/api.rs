@@ -1,4 +1,4 @@
-//! Judges what `api` clients (docs/sim/api-clients.md) have seen against a sequential model of the API.
+//! Judges what `api` clients (sim/lab/scenario-keys.md) have seen against a sequential model of the API.
 //!
 //! Four invariants share one recorded history, which is searched once, when the run is over. They take data only from responses. From the
 //! simulator they take the conditions of a guarantee: the times of elections, faults, backups and restores.
