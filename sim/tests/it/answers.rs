@@ -88,6 +88,7 @@ fn a_zone_that_cannot_write_is_not_hidden_by_the_writes_of_another() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn sweeps_and_comparisons_have_the_figures_of_each_zone() {
     let case = Case::new("sweep", &ZONE_CUT.replace("130s", "30s").replace("60s", "5s"));
     let table = case.sim(0, "sweep s.toml --grid fault[0].for=2s,9s --out out");
@@ -346,6 +347,7 @@ fn why_gives_the_chain_of_causes_for_a_lock_and_a_service() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn servers_that_come_and_go_are_judged_by_the_voters_of_the_moment() {
     let scenario = r#"
 nodes = 7

@@ -22,7 +22,7 @@ fn each_planted_bug_violates_its_invariant_and_the_same_run_passes_without_it() 
         ("restore_keeps_session_timers", 8, "sessions"),
         ("delete_wakes_nobody", 1, "wakeups"),
     ];
-    bugs.par_iter().for_each(|&(name, seed, invariant)| {
+    bugs[..campaign::size(1, bugs.len())].par_iter().for_each(|&(name, seed, invariant)| {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/api/{name}.toml"));
         let text = std::fs::read_to_string(file).expect("a scenario");
         let run = |text: &str, seed| run_text(text, seed, invariant).expect("a valid scenario");

@@ -104,6 +104,7 @@ fn why_is_scored_for_each_kind_of_fault() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn doctor_is_scored_in_healthy_and_troubled_clusters() {
     // The last look-alikes, which are cured troubles, and the first troubles.
     let flags = ["audit", "doctor", "--seed", "11", "--count", "4"];

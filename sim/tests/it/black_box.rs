@@ -147,7 +147,7 @@ fn is_linearizable(servers: &str, faults: &str, seed: u64) -> bool {
 
 #[test]
 fn both_checkers_accept_the_histories_of_correct_servers() {
-    for (bug, servers, faults) in BUGS {
+    for (bug, servers, faults) in BUGS.into_iter().take(campaign::size(1, usize::MAX)) {
         for seed in 1..=campaign::size(1, SEEDS) {
             assert!(is_linearizable(servers, faults, seed), "the world of {bug}, seed {seed}");
         }
@@ -156,7 +156,7 @@ fn both_checkers_accept_the_histories_of_correct_servers() {
 
 #[test]
 fn both_checkers_reject_the_same_histories_of_servers_with_planted_bugs() {
-    for (bug, servers, faults) in BUGS {
+    for (bug, servers, faults) in BUGS.into_iter().take(campaign::size(1, usize::MAX)) {
         let is_found =
             |seed| !is_linearizable(&format!("{servers}, mutant = '{bug}'"), faults, seed);
         let found =

@@ -10,6 +10,7 @@ use uwasa_sim_engine::observer::Observer;
 use uwasa_sim_engine::results::metrics::{SeedResult, Writes};
 use uwasa_sim_engine::run::Simulation;
 use uwasa_sim_scenario::{Measure, Spec};
+use uwasa_testkit::campaign;
 
 use crate::harness::{load, options, run_pool};
 
@@ -149,6 +150,7 @@ fn servers_and_writers_spread_over_the_zones_so_a_cut_zone_leaves_a_quorum() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_writer_that_is_cut_off_cannot_write_although_the_leader_survives() {
     let run = Run::file("tests/questions/writer-cut-off.toml", &["duration=130s"]);
     assert_within(run.time(Measure::WritesUnavailable, None), 59.0, 100.0);
@@ -184,7 +186,7 @@ fn dns_and_watches_follow_a_service_that_fails_and_recovers() {
         ("hang", r#"{ interval = "2s", timeout = "5s" }"#, 5.0),
         ("exit", r#"{ ttl = "6s", interval = "1s" }"#, 5.0),
     ];
-    for (how, check, delay) in cases {
+    for (how, check, delay) in cases.into_iter().take(campaign::size(1, usize::MAX)) {
         let run = Run::text(&format!(
             r#"nodes = 5
             servers = 3
@@ -319,6 +321,7 @@ fn a_short_cut_only_delays_a_request_and_a_long_one_breaks_it() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn servers_are_added_replaced_and_removed_and_a_new_cluster_gets_the_backup() {
     let run = Run::file("../scenarios/replace-servers.toml", &[]);
     run.assert_expectations();

@@ -98,6 +98,7 @@ fn a_round_trip_of_one_second_is_no_cut() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn gossip_that_takes_a_datacenter_for_failed_stops_no_request() {
     let udp = "wan.fault=[{ at = '15s', cut = { from = 'us', transport = 'udp' } }]";
     let run = played(&[udp, "wan.config.tcp_pings=false", "duration=150s"]);
@@ -105,6 +106,7 @@ fn gossip_that_takes_a_datacenter_for_failed_stops_no_request() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_frozen_server_is_passed_over_and_no_own_leader_is_needed() {
     let frozen = "datacenter[1].fault=[{ at = '20s', for = '30s', pause = 'follower' }]";
     let no_quorum = "datacenter[0].fault=[{ at = '20s', crash = ['host1', 'host2'] }]";
@@ -119,6 +121,7 @@ fn a_frozen_server_is_passed_over_and_no_own_leader_is_needed() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_run_does_not_depend_on_who_listens_and_datacenters_differ() {
     let scenario = parsed(&three(), &[CUT]).unwrap();
     let unchecked = run(&scenario, 1, &Options { unchecked: true, ..options() });
@@ -203,6 +206,7 @@ fn sim(dir: &Path, command: &str, sets: &[&str], code: i32) -> String {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_report_has_each_datacenter() {
     let dir = directory("datacenters");
     let impossible = "datacenter[1].expect=[{ writes_unavailable = { at_most = '1ns' } }]";
@@ -234,6 +238,7 @@ fn the_report_has_each_datacenter() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_sweep_names_each_pool_and_route_and_can_be_sharded_and_resumed() {
     let dir = directory("datacenters-sweep");
     let sweep = |rest| sim(&dir, &format!("sweep three.toml --seeds 2 --out {rest}"), &[CUT], 0);
@@ -309,7 +314,7 @@ fn random_federations_are_valid_and_violate_nothing() {
     (1..=campaign::size(20, 200)).into_par_iter().for_each(|seed| {
         let text = generate_federation(seed, &Bounds::default()).document.render();
         let scenario = parsed(&text, &[]).unwrap_or_else(|error| panic!("{error}\n{text}"));
-        if seed <= campaign::size(1, 6) {
+        if seed <= campaign::size(0, 6) {
             assert_eq!(trial(&scenario, seed).failures, []);
         }
     });

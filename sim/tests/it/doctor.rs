@@ -2,6 +2,7 @@
 
 use uwasa_sim_engine::run::run;
 use uwasa_sim_scenario::Spec;
+use uwasa_testkit::campaign;
 
 use crate::harness::{options, trial};
 
@@ -64,6 +65,7 @@ fn a_survivor_may_believe_in_its_leader_for_a_long_election_timeout() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_cut_wan_is_a_cause_of_blocked_server_ports() {
     let keys = "servers = 3\nduration = '60s'
         work = [{ at = '50s', doctor = 'leader' }]
@@ -94,7 +96,7 @@ fn a_copy_of_the_only_server_that_serves_is_a_leader_like_a_moved_one() {
 
 #[test]
 fn the_checker_finds_an_unfounded_ok_and_a_finding_that_outlasts_its_cause() {
-    for (mutant, keys, flaw) in [
+    let cases = [
         (
             "doctor_skips_commit",
             "duration = '30s'\nwork = [{ at = '20s', doctor = 'host5' }]
@@ -107,9 +109,12 @@ fn the_checker_finds_an_unfounded_ok_and_a_finding_that_outlasts_its_cause() {
             fault = [{ at = '10s', for = '10s', hang_disk = 'host1..host3' }]",
             "reports writes_fail about [] without a cause",
         ),
-    ] {
+    ];
+    for (mutant, keys, flaw) in cases.into_iter().take(campaign::size(1, usize::MAX)) {
         let text = |servers: &str| {
-            format!("title = 't'\nnodes = 5\nconfig.coordinates = false\nservers = {servers}\n{keys}")
+            format!(
+                "title = 't'\nnodes = 5\nconfig.coordinates = false\nservers = {servers}\n{keys}"
+            )
         };
         let planted = trial(&Spec::of(&text(&format!("{{ count = 3, mutant = '{mutant}' }}"))), 1);
         assert!(format!("{:?}", planted.failure("diagnosis")).contains(flaw), "{mutant}");

@@ -61,6 +61,7 @@ fn a_lost_quorum_comes_first_in_a_run_and_fails_only_an_expectation() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_lost_quorum_comes_first_in_every_study() {
     let dir = scenario("studies", ZONE_IS_LOST);
     let swept = said(&dir, 0, "sweep s.toml --grid fault[0].crash=b,a --out sweep");

@@ -13,6 +13,7 @@ use uwasa_sim_scenario::Spec;
 use uwasa_sim_scenario::figures::{self, Kind, Name, Unit, VERDICT};
 use uwasa_sim_summary::Summary;
 use uwasa_sim_summary::outcome::Timing;
+use uwasa_testkit::campaign;
 
 use crate::harness::options;
 use crate::program::{folder, sim, text};
@@ -155,7 +156,9 @@ fn every_figure_can_be_expected_swept_compared_and_tuned_in_its_unit() {
         let scenario = format!("title = 't'{rest}");
         let all = largest(&scenario);
         lacking.retain(|row| all.iter().all(|it| it.0.metric != *row));
-        agrees_everywhere(case, &scenario, &all);
+        if case == "gossip" || campaign::is_on() {
+            agrees_everywhere(case, &scenario, &all);
+        }
     }
     assert!(lacking.is_empty(), "no scenario of this test has {lacking:?}");
 }

@@ -123,7 +123,7 @@ fn interrupt(_: &std::process::Child) {
 #[test]
 fn ctrl_c_reports_the_seeds_that_are_finished() {
     let dir = folder("run");
-    let mut child = command(&dir, &["run", "small.toml", "--seeds", ENDLESS])
+    let mut child = command(&dir, &["run", "small.toml", "--seeds", ENDLESS, "--jobs", "2"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()

@@ -20,6 +20,7 @@ fn scenarios(count: usize) -> impl Iterator<Item = (u64, String)> {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn no_maximum_lies_below_a_sample() {
     let (dir, mut compared) = (folder("physics-maximum"), 0);
     for (seed, text) in scenarios(campaign::size(2, 10)) {

@@ -206,6 +206,7 @@ fn the_file_of_an_incident_gives_its_cell_and_equal_zones_are_played_once() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_zone_with_the_quorum_comes_first_and_no_secret_is_written() {
     const KEY: &str = "AAECAwQFBgcICQoLDA0ODw==";
     let dir = cluster(

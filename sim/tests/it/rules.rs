@@ -3,20 +3,22 @@
 use std::fs;
 
 use serde_json::Value;
+use uwasa_testkit::campaign;
 
 use crate::program::{folder, sim, text};
 
 #[test]
 fn each_rule_has_a_scenario_that_fails_without_it() {
     let dir = folder("files-rules");
-    for (scenario, seeds, rule, sets) in [
+    let cases = [
         ("one-event", "10", "eager_gossip", &[][..]),
         ("one-event", "100", "ring_gossip", &["config.retransmit_mult=2"]),
         ("cut-off-rack", "3", "ring_gossip", &[]),
         ("one-cut-off", "3", "verify_deaths", &[]),
         ("partition-long", "1", "heal_partitions", &[]),
         ("event-flood", "1", "pace_events", &["nodes=12", "work[0].count=1500"]),
-    ] {
+    ];
+    for (scenario, seeds, rule, sets) in cases.into_iter().take(campaign::size(1, usize::MAX)) {
         for (is_on, code) in [(true, 0), (false, 1)] {
             let switch = format!("config.{rule}={is_on}");
             let mut args = vec!["run", scenario, "--seeds", seeds, "--no-report", "--set", &switch];
@@ -145,6 +147,7 @@ restart = ["host30"]
 "#;
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn abridged_states_have_the_bytes_and_outcome_of_full_ones() {
     let dir = folder("files-abridged");
     fs::write(dir.join("large.toml"), LARGE).expect("a scenario");

@@ -161,6 +161,7 @@ fn nodes_refuse_the_same_messages_for_their_keys_and_labels() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn servers_and_their_faults_lead_to_the_same_decisions() {
     let faults = "{ at = '4s', for = '3s', pause = 'leader' }, { at = '5s', for = '5s', wall_clock = 'host2', offset = '1h' },
         { at = '9s', replace_server = 'host3' }";

@@ -105,6 +105,7 @@ fn a_file_that_is_not_there_is_an_error_of_its_own() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn lists_of_nodes_have_an_end() {
     let names: Vec<String> = (0..=100_000).map(|n| format!("\"n{n}\"")).collect();
     let text = format!("title = \"T\"\nduration = \"1s\"\nnodes = [{}]\n", names.join(","));

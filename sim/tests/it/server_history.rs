@@ -86,6 +86,7 @@ fn roles_logs_and_elections_tell_how_a_leader_was_replaced() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_hanging_disk_is_marked_and_named_where_an_election_waits_for_it() {
     let leader = leader_dies().0 + 1;
     let hangs = |ends: &str| {
@@ -104,6 +105,7 @@ fn a_hanging_disk_is_marked_and_named_where_an_election_waits_for_it() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_leader_that_gives_way_for_its_disk_is_said_to() {
     let leader = leader_dies().0 + 1;
     let hang = format!("[[fault]]\nat = \"5s\"\nhang_disk = [\"host{leader}\"]\n");

@@ -125,7 +125,8 @@ fn the_swarm_finds_every_bug_of_servers_and_it_becomes_small() {
         (servers > servers_max || faults > most || !trial.failures.is_empty())
             .then(|| small.render())
     };
-    let wrong: Vec<String> = FOUND.par_iter().filter_map(of).collect();
+    let wrong: Vec<String> =
+        FOUND[..campaign::size(1, FOUND.len())].par_iter().filter_map(of).collect();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
@@ -160,6 +161,7 @@ fn a_token_that_outlives_its_revocation_is_found() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_forged_login_and_a_token_that_outlives_its_logout_are_found() {
     let text = "title = 't'
         nodes = 3
@@ -178,6 +180,7 @@ fn a_forged_login_and_a_token_that_outlives_its_logout_are_found() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_history_that_skips_a_segment_or_crosses_a_gap_is_found() {
     let text = "title = 't'
         nodes = 3

@@ -96,11 +96,12 @@ fn without_a_majority_nobody_writes_and_the_expectation_says_so() {
 /// Stale reads promise nothing. Whoever holds them to what the others promise finds that they are old.
 #[test]
 fn stale_reads_are_not_linearizable() {
+    let every = campaign::size("50ms", "5ms");
     let text = |strict: bool| {
         format!(
             "nodes = 5\nservers = 3\nduration = \"12s\"\n\
-             [[work]]\nat = \"1s\"\nput = \"a\"\nclients = 2\nevery = \"5ms\"\n\
-             [[work]]\nat = \"1s\"\nread = \"a\"\nclients = 2\nevery = \"5ms\"\nmode = \"stale\"\nstrict = {strict}\n\
+             [[work]]\nat = \"1s\"\nput = \"a\"\nclients = 2\nevery = \"{every}\"\n\
+             [[work]]\nat = \"1s\"\nread = \"a\"\nclients = 2\nevery = \"{every}\"\nmode = \"stale\"\nstrict = {strict}\n\
              [[fault]]\nat = \"5s\"\nfor = \"4s\"\npartition = [[\"host1\"], [\"host2..host3\"]]\n"
         )
     };
@@ -198,6 +199,7 @@ fn wrong_servers_are_explained() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_second_comparison_of_a_client_does_not_ask_for_a_third() {
     // Full syncs every three seconds, instead of every minute, would quadruple the traffic.
     let idle = scenario(

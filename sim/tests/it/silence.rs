@@ -7,6 +7,7 @@ use uwasa_sim_report::silence::Silence;
 use uwasa_sim_scenario::Spec;
 use uwasa_sim_summary::Summary;
 use uwasa_sim_summary::outcome::Timing;
+use uwasa_testkit::campaign;
 
 use crate::harness::options;
 use crate::program::{folder, sim, text};
@@ -33,7 +34,7 @@ fn predicted(cluster: (usize, &str)) -> Silence {
 
 #[test]
 fn a_host_survives_the_stated_silence_but_not_a_much_longer_one() {
-    for cluster in CLUSTERS {
+    for cluster in CLUSTERS.into_iter().take(campaign::size(1, usize::MAX)) {
         let tolerated = seconds(predicted(cluster).tolerated);
         for (fault, longer) in [("pause", 3.0), ("partition", 2.0)] {
             let is_evicted = |length: f64| {

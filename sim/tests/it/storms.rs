@@ -45,6 +45,7 @@ fn the_transmit_limit_leaves_no_member_out_under_loss() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_merge_does_not_wait_for_gossip_also_with_a_crash_and_serfs_members() {
     let text = format!(
         "nodes = {{ count = 70, tags = {{ a = '{}' }} }}\nduration = '55s'

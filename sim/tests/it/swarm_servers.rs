@@ -75,22 +75,10 @@ fn the_swarm_draws_claims_and_they_break_nothing() {
     }
 }
 
-/// These capsules take seconds each, so only a campaign runs them.
-const SLOW: [&str; 13] = [
-    "copied_volumes_wait_for_each_other.toml",
-    "down_policy_allow_ends_at_the_leader.toml",
-    "follower_of_the_primary_cannot_check_a_token.toml",
-    "follower_refuses_entries_after_a_rollback.toml",
-    "new_leader_waits_for_its_own_token_lookup.toml",
-    "originals_boot_before_the_clients_have_followed.toml",
-    "originals_boot_before_the_move_is_over.toml",
-    "push_pull_skips_in_place_of_a_pending_join.toml",
-    "restarted_member_stays_leaving.toml",
-    "rolled_back_server_answers_from_its_own_state.toml",
-    "rolled_back_server_lowers_the_floor_of_stale_reads.toml",
-    "token_invalidated_during_a_slow_refresh_is_refused.toml",
-    "transaction_shows_details_from_before_its_turn.toml",
-];
+/// Servers take long without optimization, so only a campaign runs them for more than ten virtual seconds.
+fn is_slow(spec: &Spec) -> bool {
+    spec.has_servers() && spec.root().duration > 10_000_000_000
+}
 
 /// Each capsule is a bug of the agent or of a checker that the swarm has found, named after its cause. Any change to the agent changes
 /// which seeds would show it, so a campaign runs some others too.
@@ -100,12 +88,13 @@ fn the_bugs_that_the_swarm_has_found_stay_fixed() {
     let files: Vec<_> = std::fs::read_dir(directory).expect("the capsules").flatten().collect();
     assert!(!files.is_empty());
     for file in files {
-        if !campaign::is_on() && SLOW.iter().any(|name| file.file_name() == *name) {
-            continue;
-        }
         let text = std::fs::read_to_string(file.path()).expect("a text");
         let capsule = Capsule::parse(&text).expect("a capsule");
-        assert_eq!(Spec::of(&capsule.scenario).retired_keys_note(), None, "{text}");
+        let spec = Spec::of(&capsule.scenario);
+        assert_eq!(spec.retired_keys_note(), None, "{text}");
+        if !campaign::is_on() && is_slow(&spec) {
+            continue;
+        }
         for seed in [capsule.seed, 1, 2, 3].into_iter().take(campaign::size(1, 4)) {
             let trial =
                 run_text(&capsule.scenario, seed, &capsule.invariant).expect("a valid scenario");
@@ -132,6 +121,7 @@ fn a_moved_server_that_has_missed_a_change_of_the_voters_may_wait_for_an_operato
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_server_that_lacks_a_voter_does_not_join_a_stranger_at_its_address() {
     let text = "title = 't'
         duration = '120s'
@@ -180,6 +170,7 @@ fn new_servers_that_meet_each_other_first_still_join_the_cluster() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_fault_that_is_longer_than_the_time_before_the_calm_still_ends_within_the_run() {
     let text = generate_cluster(5_163, &Bounds::default()).document.render();
     run_text(&text, 1, "progress").expect("a valid scenario");

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+use uwasa_testkit::campaign;
 
 use crate::program::{folder, sim, text};
 
@@ -89,7 +90,8 @@ fn the_first_command_and_the_zone_outage_fit_one_screen() {
         "--set",
         "work[3].from=host9",
     ];
-    for flags in [&["52-nodes"][..], &[&zones[..], &["--set", "duration=110s"]].concat()] {
+    let outage = [&zones[..], &["--set", "duration=110s"]].concat();
+    for flags in [&["52-nodes"][..], &outage[..]].into_iter().take(campaign::size(1, usize::MAX)) {
         let shown = on_terminal(&dir, &[flags, &["--seeds", "2", "--history", "0"]].concat(), "1");
         // The prompt takes the last row.
         assert!(shown.lines().count() < 24, "{shown}");

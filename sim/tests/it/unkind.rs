@@ -123,7 +123,7 @@ fn each_released_bug_of_servers_shows_in_a_small_world_that_passes_without_it() 
         ("election_on_slow_disks", 1, "leadership"),
         ("rollback_keeps_the_index", 1, "blocking_queries"),
     ];
-    bugs.par_iter().for_each(|&(name, seed, checker)| {
+    bugs[..campaign::size(2, bugs.len())].par_iter().for_each(|&(name, seed, checker)| {
         let file = format!("{}/tests/mutants/servers/{name}.toml", env!("CARGO_MANIFEST_DIR"));
         let sound = std::fs::read_to_string(file).expect(name);
         let planted = sound.replace("servers = {", &format!("servers = {{ mutant = \"{name}\","));

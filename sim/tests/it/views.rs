@@ -23,6 +23,7 @@ expect = [
 "#;
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_swarm_finds_a_lost_and_a_repeated_delta() {
     let fails = |seed, mutant: Option<&str>| {
         let generated =
@@ -51,7 +52,9 @@ fn the_cache_outlives_the_servers_and_drops_a_node_that_fails() {
 
 #[test]
 fn deltas_pass_slow_downloads_on_every_hop() {
-    for hosts in ["leader", "followers", "host4..host9"] {
+    for hosts in
+        ["leader", "followers", "host4..host9"].into_iter().take(campaign::size(1, usize::MAX))
+    {
         let failure = |mutant: &str| {
             let text = format!(
                 r#"title = "An instance fails during slow downloads"

@@ -214,6 +214,7 @@ fn an_inquiry_gives_the_answers_of_the_whole_history() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn omitted_first_contacts_call_for_an_inquiry() {
     let text = "title = 't'\nnodes = 600\nduration = '2s'\nstart = { kind = 'cold', stagger = '1s' }\n\
                 config = { compression = false }";

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde_json::{Value, json};
 use uuid::Uuid;
+use uwasa_testkit::campaign;
 
 use super::*;
 use crate::acl::DefaultPolicy;
@@ -63,7 +64,7 @@ fn shared_answers_and_their_audit_equal_computed_ones_through_a_history() {
     let (memo, mut draw, sharing, alone) = (Memo::default(), Draw(3), callers(), callers());
     let (mut store, mut view, mut backup) = (Store::default(), Store::default(), Store::default());
     let subject = Subject::Service("x".into());
-    for index in 1..=2_500 {
+    for index in 1..=campaign::size(500, 2_500) {
         let change = match draw.change(&store) {
             _ if index % 400 == 0 => Change::Restore(Snapshot::of(&backup).encode().into()),
             Change::Key { .. } => {

@@ -4,6 +4,7 @@ use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
 use hickory_proto::rr::rdata::opt::{ClientSubnet, EdnsOption};
 use serde_json::json;
+use uwasa_testkit::campaign;
 
 use super::{A, AAAA, SRV, Server, TCP, UDP, data, has_soa, question, with_edns};
 
@@ -45,7 +46,8 @@ fn two_questions_in_one_message_get_formerr() {
 #[test]
 fn ten_thousand_instances_of_one_node_fill_the_largest_datagram_and_stream() {
     let mut server = Server::new();
-    for at in 0..10_000 {
+    // A record takes at least 16 bytes, so 4,200 of them overflow the largest message too.
+    for at in 0..campaign::size(4_200, 10_000) {
         let (id, address) = (format!("web{at}"), format!("10.1.{}.{}", at / 256, at % 256));
         server.catalog.register(&json!({
             "Node": "n", "Address": "10.0.0.1", "Service": {"ID": id, "Service": "web", "Address": address},

@@ -1,5 +1,7 @@
 //! TTLs, runs, aliases and notices.
 
+use uwasa_testkit::campaign;
+
 use super::*;
 use crate::local::Probe;
 
@@ -112,22 +114,22 @@ fn an_alias_of_another_node_follows_the_catalog() {
 /// With a scan of all checks in any of these steps, this takes many minutes.
 #[test]
 fn ten_thousand_services_with_aliases_are_loaded_run_and_removed() {
-    const COUNT: usize = 10_000;
+    let count: usize = campaign::size(1_000, 10_000);
     let service = |n: usize| {
         let checks =
             json!([{"TCP": "a:1", "Interval": "10s"}, {"AliasService": format!("s{}", n / 2)}]);
         spec(json!({"Name": format!("s{n}"), "Checks": checks}))
     };
     let (mut local, store) = (empty(), Store::default());
-    local.load_files((0..COUNT).map(service).collect(), Vec::new(), true, at(0)).unwrap();
-    assert_eq!(local.take_changes(&store).len(), COUNT);
+    local.load_files((0..count).map(service).collect(), Vec::new(), true, at(0)).unwrap();
+    assert_eq!(local.take_changes(&store).len(), count);
     while local.deadline() <= at(10) {
         let now = local.deadline();
         for job in local.take_due(&store, now) {
             local.finish(&job, PASSING, String::new(), now);
         }
     }
-    assert_eq!(local.checks().filter(|check| check.status == PASSING).count(), 2 * COUNT);
+    assert_eq!(local.checks().filter(|check| check.status == PASSING).count(), 2 * count);
     local.load_files(Vec::new(), Vec::new(), true, at(10)).unwrap();
     assert_eq!((local.checks().count(), local.deadline()), (0, Instant::MAX));
 }

@@ -104,6 +104,7 @@ fn a_client_that_cannot_tell_a_successor_from_a_copy_waits_until_one_is_stopped(
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_client_that_was_suspended_during_the_move_does_not_take_the_successor_for_a_copy() {
     let (mut world, _) = cluster(1);
     world.pass(20 * SECOND);

@@ -88,6 +88,7 @@ fn torture(seed: u64, servers: usize) -> Testbed {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn acknowledged_writes_survive_partitions_pauses_and_power_cuts() {
     let mut replaced = 0;
     for seed in 0..runs(10) {

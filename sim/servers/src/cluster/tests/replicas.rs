@@ -6,6 +6,7 @@ use serde_json::Value;
 use uwasa_consul_core::raft::record::{self, Next};
 use uwasa_consul_core::storage::Files as _;
 use uwasa_core::time::{Instant, MILLISECOND, SECOND};
+use uwasa_testkit::campaign;
 
 use super::agents::{CLIENT, ask, cluster, get, put, text, watch};
 use super::runs;
@@ -71,6 +72,7 @@ fn a_corrupt_replica_is_reported_within_two_minutes_and_until_it_is_repaired() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn writes_and_a_dead_server_raise_no_false_alarm() {
     let mut world = Testbed::new(1, 3, 130);
     let leader = world.leader().unwrap();
@@ -166,7 +168,7 @@ fn a_leader_with_a_slow_disk_hands_over_and_no_write_fails() {
 
 #[test]
 fn a_leader_stays_if_all_disks_are_slow() {
-    for fsync in [100, 700, 3_000] {
+    for fsync in [3_000, 700, 100].into_iter().take(campaign::size(1, usize::MAX)) {
         let mut world = Testbed::new(fsync, 3, 20);
         let term = world.replica(0).last().term;
         world.machines.iter_mut().for_each(|it| it.fsync = fsync * MILLISECOND);

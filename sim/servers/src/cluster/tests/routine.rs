@@ -2,6 +2,7 @@
 
 use uwasa_consul_core::agent::MemberStatus;
 use uwasa_core::time::{MILLISECOND, SECOND};
+use uwasa_testkit::campaign;
 
 use super::runs;
 use super::script::Ticket;
@@ -53,6 +54,7 @@ fn a_leader_stays_if_its_disk_hangs_briefly_or_with_all_others() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn the_log_is_kept_while_a_slow_disk_installs_a_snapshot() {
     for seed in 0..runs(10) {
         let (mut world, leader) = running(seed, 3, 130);
@@ -73,6 +75,7 @@ fn the_log_is_kept_while_a_slow_disk_installs_a_snapshot() {
 }
 
 #[test]
+#[ignore = "runs in `cargo campaigns`"]
 fn a_follower_that_comes_back_forces_no_election() {
     for seed in 0..runs(10) {
         let (mut world, leader) = running(seed, 3, 2);
@@ -93,7 +96,7 @@ fn a_follower_that_comes_back_forces_no_election() {
 fn rolling_reboots_remove_no_voter() {
     for seed in 0..runs(10) {
         let (mut world, _) = running(seed, 5, 2);
-        for machine in (0..5).cycle().take(10 * 5) {
+        for machine in (0..5).cycle().take(campaign::size(2, 10) * 5) {
             world.kill(machine);
             world.gossip(machine, MemberStatus::Failed);
             world.pass(5 * SECOND);
