@@ -1,6 +1,6 @@
 //! `protocol`: a model of one node, which runs beside the real one and follows the rules of the protocol.
 //!
-//! docs/internals/model.md says which part checks each rule. Besides data types and small helpers, the model shares the codecs, the
+//! sim/lab/model/README.md says which part checks each rule. Besides data types and small helpers, the model shares the codecs, the
 //! matcher of tag filters and the check of node names with `core`. It cannot find a mistake in a shared part, because it makes the same
 //! mistake as the node.
 //!
@@ -297,13 +297,13 @@ work = [
 
     #[test]
     fn each_section_of_the_protocol_has_a_checker_or_a_reason() {
-        let table = include_str!("../../../../docs/internals/model.md");
+        let table = include_str!("../README.md");
         let lines = include_str!("../../../../docs/protocol.md").lines();
         let titles = lines.filter_map(|it| it.strip_prefix("## ").or(it.strip_prefix("### ")));
         let anchors =
             Vec::from_iter(titles.map(|it| it.to_lowercase().replace(' ', "-").replace('/', "")));
         let missing = anchors.iter().filter(|it| !table.contains(&format!("#{it})")));
-        assert_eq!(Vec::from_iter(missing), [""; 0], "add them to docs/internals/model.md");
+        assert_eq!(Vec::from_iter(missing), [""; 0], "add them to sim/lab/model/README.md");
         assert!(SECTIONS.iter().all(|it| anchors.iter().any(|anchor| anchor == it.1)));
     }
 
