@@ -11,12 +11,15 @@ const PAUSES: [Duration; 3] =
 
 /// `replaced` is notified when a restore or a snapshot from the leader has replaced the state.
 pub(super) async fn release_after(replaced: Arc<Notify>) {
+    let mut pauses = [].iter();
     loop {
-        replaced.notified().await;
-        for pause in PAUSES {
-            tokio::time::sleep(pause).await;
-            // It fails only when the agent stops.
-            let _ = tokio::task::spawn_blocking(uwasa_allocator::release_free_pages).await;
+        let pause = pauses.next().copied();
+        tokio::select! {
+            () = replaced.notified() => pauses = PAUSES.iter(),
+            () = tokio::time::sleep(pause.unwrap_or_default()), if pause.is_some() => {
+                // It fails only when the agent stops.
+                let _ = tokio::task::spawn_blocking(uwasa_allocator::release_free_pages).await;
+            }
         }
     }
 }

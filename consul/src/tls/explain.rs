@@ -86,7 +86,7 @@ fn alert_text(alert: AlertDescription) -> String {
         ),
         (
             AlertDescription::CertificateRequired,
-            "asks for a certificate: set cert_file and key_file here (client certificate required)",
+            "asks for a certificate: set cert_file and key_file here, or give a command -client-cert and -client-key (client certificate required)",
         ),
         (
             AlertDescription::CertificateExpired,

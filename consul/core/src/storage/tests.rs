@@ -139,6 +139,18 @@ fn small_writes_do_not_change_the_length_of_their_segment() {
 }
 
 #[test]
+fn restarts_and_snapshots_from_the_leader_leave_no_zeros_in_closed_segments() {
+    let (dir, _) = founded(1);
+    (2..6).for_each(|index| put(&mut open_wal(&dir).unwrap().0, index));
+    let (mut wal, _) = open_wal(&dir).unwrap();
+    put(&mut wal, 6);
+    wal.replace(&snapshot(9)).unwrap();
+    let lengths = numbers(&dir, "log-").unwrap().into_iter();
+    let lengths = lengths.map(|number| dir.read(&numbered("log-", number)).unwrap().len());
+    assert!((500..1_000).contains(&lengths.sum::<usize>()));
+}
+
+#[test]
 fn a_disk_without_room_for_the_zeros_still_takes_records() {
     let (dir, mut wal) = founded(1);
     dir.set_capacity(Some(dir.used() + 1_000));

@@ -105,6 +105,17 @@ fn open_segment(files: &dyn Files, end: Position) -> Result<Box<dyn WriteFile>, 
     Ok(file)
 }
 
+/// Shortens a segment to its records, if only prefilled zeros follow them. Anything else stays for an operator to look at.
+fn drop_zeros(files: &dyn Files, end: Position) -> io::Result<()> {
+    let name = numbered(PREFIX, end.segment);
+    let bytes = files.read(&name)?;
+    let tail = usize::try_from(end.offset).ok().and_then(|at| bytes.get(at..)).unwrap_or_default();
+    if !tail.is_empty() && *tail == vec![0; tail.len()] {
+        files.open_write(&name)?.set_len(end.offset)?;
+    }
+    Ok(())
+}
+
 /// `has_data`: a snapshot or an entry comes before the damage. Without one, a recovery would yield an empty store.
 fn corrupt(files: &dyn Files, corruption: &Corruption, has_data: bool) -> StorageError {
     let path = files.path(&numbered(PREFIX, corruption.segment()));
@@ -206,6 +217,8 @@ impl Wal {
         snapshots::remove_partial(files);
         super::set_aside::former_history(files, past.last() == 0)?;
         if let Some(last) = closed.last() {
+            // Each start begins a segment, so a server that keeps crashing would pile up zeros. Failing to drop them is harmless.
+            let _ = drop_zeros(files, *last);
             // A killed process may have left its last write in the page cache, and it counts from now on.
             sync(files, &numbered(PREFIX, last.segment))?;
         }
@@ -310,7 +323,9 @@ impl Wal {
         let is_same = first == self.end.segment;
         let end =
             if is_same { self.end } else { Position::new(first.max(self.end.segment + 1), 0) };
+        let zeros_from = (self.prefilled > self.end.offset).then_some(self.end.offset);
         let (files, open) = (Arc::clone(&self.files), self.opened()?);
+        let _ = zeros_from.map(|offset| open.segment.set_len(offset));
         open.segment = open_segment(&*files, end).map_err(|error| error.describe(&*files))?;
         self.closed.extend((!is_same).then_some(self.end));
         (self.end, self.prefilled, self.is_closing) = (end, 0, false);

@@ -319,7 +319,10 @@ fn a_write_into_the_zeros_of_a_segment_while_it_is_read_is_no_damage() {
     single.files.replace(&segment, &seen).unwrap();
     assert!(matches!(single.before("app", Point::End), Err(HistoryError::Damaged { .. })));
     single.files.replace("server/synced", &watermark).unwrap();
-    assert_eq!(single.before("app", Point::End).unwrap()[&b"app"[..]].value, "first");
+    let value = || single.before("app", Point::End).unwrap()[&b"app"[..]].value.clone();
+    assert_eq!(value(), "first");
+    single.files.remove("server/synced").unwrap();
+    assert_eq!(value(), "first");
 }
 
 #[test]

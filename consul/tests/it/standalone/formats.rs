@@ -43,6 +43,13 @@ fn format_1_opens_completely() {
     check(&agent);
 }
 
+#[test]
+fn segments_that_end_in_zeros_open_completely() {
+    let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
+    copy_fixture("prefilled", &agent.dir.path().join("data"));
+    assert_eq!(get(agent.start().ready(), "/v1/kv/colour?raw"), (200, b"blue".to_vec()));
+}
+
 /// Opens the data directory of a format twice, and restores its backup. `check` tests what the format adds to format 2.
 fn assert_opens(format: &str, check: impl Fn(&Agent)) {
     assert_opens_with(format, &json!({}), check);

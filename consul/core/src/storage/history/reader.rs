@@ -208,8 +208,9 @@ impl Reader<'_> {
 
     /// A running server writes into the zeros of its last segment while that is being read. The bytes can then have a hole before
     /// later writes, which would pass for damage. So behind what was synced beforehand, they end with the last whole record.
+    /// The copy of a running server's files has no watermark. There only zeros in place of a record count as such a hole.
     fn drop_concurrent_writes(&self, number: u64, bytes: &mut Vec<u8>) {
-        if self.synced == Position::default() || number < self.synced.segment {
+        if number < self.synced.segment {
             return;
         }
         let synced = if number == self.synced.segment { self.synced.offset } else { 0 };
@@ -217,7 +218,10 @@ impl Reader<'_> {
         while let Next::Record(_, next) = record::next(bytes, end) {
             end = next;
         }
-        bytes.truncate(end);
+        if self.synced != Position::default() || (end > 0 && record::next(bytes, end) == Next::End)
+        {
+            bytes.truncate(end);
+        }
     }
 
     /// Applies the entries that are known to be committed. Returns the index of a snapshot that they do not lead to.
