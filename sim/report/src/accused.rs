@@ -68,8 +68,11 @@ pub(super) fn names(scenario: &Scenario, members: impl Iterator<Item = NodeIndex
     }
     spans.order_by_key(|(first, last)| std::cmp::Reverse(last - first));
     let node = |member: u32| scenario.node_label(member);
-    words.extend(spans.into_iter().map(|(first, last)| {
-        if first == last { node(first) } else { format!("{} to {}", node(first), node(last)) }
+    words.extend(spans.into_iter().map(|(first, last)| match last - first {
+        0 => node(first),
+        // "host1 to host2" would read as an observer and its subject.
+        1 => format!("{}, {}", node(first), node(last)),
+        _ => format!("{} to {}", node(first), node(last)),
     }));
     let more = words.len().saturating_sub(NAMED);
     words.truncate(NAMED);

@@ -162,9 +162,11 @@ pub(super) fn cluster(pool: &PoolSummary<'_>) -> Vec<Row> {
     // An expectation on the failover, or on the waits that it causes, shows it already.
     let is_news = again.seeds > 0 && pool.outcome.expects.is_empty();
     let has_writers = pool.over(of_measure(Measure::WritesUnavailable)).quantiles().seeds > 0;
+    let has_unjudged_failures = unanswered.max > Some(0.0) && pool.outcome.expects.is_empty();
+    let shows_writes = has_writers && (acknowledged.min == Some(0.0) || has_unjudged_failures);
     vec![
         Row::new(is_news, labelled("leader failover", failover)),
-        Row::new(has_writers && acknowledged.min == Some(0.0), labelled("writes", written)),
+        Row::new(shows_writes, labelled("writes", written)),
         Row::new(led.min == Some(0.0), labelled("leaders", leaders)),
     ]
 }

@@ -66,11 +66,11 @@ fn expectations(compared: &Compared) -> Vec<Text> {
     lines
 }
 
-/// The figures that differ most.
+/// The figures of [`Compared::shown`].
 fn differences(compared: &Compared) -> Vec<Text> {
     let mut table =
         vec![["", "median A", "median B", "B compared with A"].map(String::from).to_vec()];
-    for (name, metric) in compared.differing() {
+    for (name, metric) in compared.shown() {
         let [a, b] = compared.medians(name).unwrap_or_default();
         table.push(vec![name.short(), a, b, compared.difference(name, metric)]);
     }

@@ -54,7 +54,7 @@ fn points(sweep: &Overview, width: usize) -> Vec<Text> {
     // Expectations that hold everywhere give way to those that do not.
     let missed = goals.iter().filter(|it| sweep.misses(it.kind) > 0).count();
     goals.truncate(if missed == 0 { GOALS_MAX - 1 } else { missed.min(GOALS_MAX) });
-    let table = sweep.table(&goals, &sweep.varying());
+    let table = sweep.table(&goals, &sweep.columns());
     let (mut widths, result) = (findings::widths(&table), sweep.axes.0.len());
     while widths.len() > result + 1 && widths.iter().map(|it| it + 2).sum::<usize>() > width {
         widths.pop();

@@ -5,7 +5,8 @@ use uwasa_sim_scenario::{Caveat, Spec};
 
 use super::{Comparison, Metric, PAIRS_WANTED};
 use crate::study::sweep::{
-    Collector, Figure, Finding, Goal, Goals, Name, RunRow, Series, Verdicts, varying,
+    Collector, Figure, Finding, Goal, Goals, Name, RunRow, Series, Verdicts, fill_with_usual,
+    varying,
 };
 
 pub(crate) const LETTERS: [&str; 2] = ["A", "B"];
@@ -103,7 +104,9 @@ impl Compared {
     pub(crate) fn remark(&self) -> String {
         let largest = self.largest(false).into_iter().next();
         match largest.and_then(|name| Some((name.title(), self.medians(&name)?))) {
-            Some((title, [a, b])) => format!("{title} differs most: {a} with A, and {b} with B."),
+            Some((title, [a, b])) => {
+                format!("{title}: {a} with A, and {b} with B. No figure differs more.")
+            }
             None if self.certain().next().is_some() => "The figures differ only slightly.".into(),
             None => "No figure differs by more than chance.".into(),
         }
@@ -166,13 +169,17 @@ impl Compared {
         varying(&[(goals[0], &a), (goals[1], &b)], DIFFERING_MAX)
     }
 
-    /// The largest differences, or else a few small ones.
-    pub(crate) fn differing(&self) -> Vec<(&Name, &Metric)> {
-        let largest = self.largest(false);
-        if largest.is_empty() {
+    /// The largest differences, or else a few small ones. Without expectations, the usual figures follow them.
+    pub(crate) fn shown(&self) -> Vec<(&Name, &Metric)> {
+        let mut shown = self.largest(false);
+        if self.expectations().is_empty() {
+            fill_with_usual(&mut shown, &self.figures[0], DIFFERING_MAX + 1);
+        } else if shown.is_empty() {
             return self.certain().take(DIFFERING_MAX / 2).collect();
         }
-        largest.iter().filter_map(|name| self.certain().find(|it| it.0 == name)).collect()
+        let Comparison { names, metrics, .. } = &self.comparison;
+        let on_both_sides = shown.iter().filter(|name| self.medians(name).is_some());
+        on_both_sides.filter_map(|name| names.iter().zip(metrics).find(|it| it.0 == name)).collect()
     }
 
     /// Warns that there are too few seeds.

@@ -66,6 +66,18 @@ fn weight(Name { metric, .. }: &Name) -> f64 {
     }
 }
 
+/// Fills `chosen` up with the figures for which people ask first, one of each family. A study without expectations shows them even
+/// if they do not vary, because that may be its answer.
+pub(crate) fn fill_with_usual(chosen: &mut Vec<Name>, figures: &[Figure], most: usize) {
+    let mut usual = Vec::from_iter(figures.iter().map(|it| &it.name).filter(|it| weight(it) > 1.0));
+    usual.order_by(|a, b| weight(b).total_cmp(&weight(a)));
+    for name in usual {
+        if chosen.len() < most && chosen.iter().all(|it| family(it) != family(name)) {
+            chosen.push(name.clone());
+        }
+    }
+}
+
 /// The figures whose medians differ most between some sets of runs, one of each family, the most varying first. A figure
 /// that only repeats that of an expectation is left out.
 pub(crate) fn varying(sets: &[(&Goals, &[Figure])], most: usize) -> Vec<Name> {

@@ -35,7 +35,7 @@ use uwasa_sim_base::folder;
 use uwasa_sim_engine::run::runner::RunError;
 
 pub(crate) use boundary::magnitude;
-pub(crate) use figures::varying;
+pub(crate) use figures::{fill_with_usual, varying};
 pub(crate) use findings::{Finding, Verdicts};
 pub(crate) use fold::fold;
 pub(crate) use goals::{Goal, Goals, Kind, is_answered};

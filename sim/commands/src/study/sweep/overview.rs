@@ -6,7 +6,7 @@ use uwasa_core::collections::Order as _;
 use uwasa_sim_engine::results::metric_table::{FAILOVER, RECOVERY, SPLIT_DETECTED};
 
 use super::boundary::{edge, place};
-use super::figures::varying;
+use super::figures::{fill_with_usual, varying};
 use super::findings::{Finding, Verdicts, result};
 use super::goals::{Goal, Goals, Kind};
 use super::grid::Grid;
@@ -118,6 +118,15 @@ impl Overview {
     pub(crate) fn varying(&self) -> Vec<Name> {
         let sets = Vec::from_iter(self.points.iter().map(|it| (&it.goals, &it.figures[..])));
         varying(&sets, VARYING_MAX)
+    }
+
+    /// The columns of the terminal's table beside those of the expectations.
+    pub(crate) fn columns(&self) -> Vec<Name> {
+        let mut names = self.varying();
+        if let Some(first) = self.points.first().filter(|_| self.expectations().is_empty()) {
+            fill_with_usual(&mut names, &first.figures, VARYING_MAX);
+        }
+        names
     }
 
     /// The figures for which `is_wanted` holds, each once.
