@@ -32,6 +32,9 @@ const CLOSE_ENTRIES: u64 = 4;
 /// The pause between samples of the last contact with the followers.
 const CONTACT_INTERVAL: Duration = Duration::from_millis(250);
 
+/// A disk job, with the role of the server that has asked for it, by which its metric is named.
+type QueuedJob = (Job, Role);
+
 /// What other threads have of the server.
 #[derive(Default)]
 pub(super) struct Raft {
@@ -45,7 +48,7 @@ pub(super) struct Raft {
 #[must_use]
 pub(super) struct Sequel {
     writers: direct::Woken,
-    wal_write: Option<(mpsc::Sender<(Job, Role)>, (Job, Role))>,
+    wal_write: Option<(mpsc::Sender<QueuedJob>, QueuedJob)>,
     has_answered: bool,
 }
 
@@ -96,7 +99,7 @@ impl Raft {
     }
 
     /// Runs a disk job, and passes on its result: directly, if that is allowed and the server is idle.
-    fn run_job(&self, (job, role): (Job, Role), may_run_server: bool) {
+    fn run_job(&self, (job, role): QueuedJob, may_run_server: bool) {
         let mut done = Some(catch_unwind(AssertUnwindSafe(|| Some(timings::run(job, role)))));
         if may_run_server && done.as_ref().is_some_and(Result::is_ok) {
             self.run_here(|_| self.inbox.is_empty().then(|| Vec::from_iter(done.take()))).finish();
@@ -164,8 +167,8 @@ struct Runner {
     driver: Driver,
     server: Server,
     raft: Arc<Raft>,
-    wal: mpsc::Sender<(Job, Role)>,
-    background: mpsc::Sender<(Job, Role)>,
+    wal: mpsc::Sender<QueuedJob>,
+    background: mpsc::Sender<QueuedJob>,
     /// The view that was published last. It is kept, so that a large state is freed here and not under the agent's lock.
     view: Arc<View>,
     /// See [`memory::release_after`].
