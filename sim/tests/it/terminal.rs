@@ -82,8 +82,8 @@ fn a_terminal_shows_the_answer_in_colour_unless_the_user_declines() {
 fn a_study_without_expectations_shows_the_usual_figures_although_they_do_not_vary() {
     let keys = "nodes = 5\nduration = '5s'\nwork = [{ at = '1s', event = 'deploy' }]";
     let dir = scenario("usual", keys);
-    let sweep = ["sweep", "s.toml", "--seeds", "1", "--grid", "config.suspicion_mult=4,5"];
-    let compare = ["compare", "s.toml", "--seeds", "1", "--set-b", "config.suspicion_mult=5"];
+    let sweep = ["sweep", "s.toml", "--seeds=1", "--out=o", "--grid=config.suspicion_mult=4,5"];
+    let compare = ["compare", "s.toml", "--seeds=1", "--set-b", "config.suspicion_mult=5"];
     for args in [sweep, compare] {
         let shown = crate::program::on_terminal(&dir, &args, "1", "report: ");
         assert!(shown.contains("t100") && shown.contains("B/s"), "{shown}");
