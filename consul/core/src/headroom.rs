@@ -43,7 +43,7 @@ impl Headroom {
     /// # Errors
     /// It is large, and would use the reserve.
     pub fn admit(self, bytes: usize) -> Result<(), NoMemory> {
-        (bytes <= UNCHECKED_BYTES || self.has(bytes)).ok_or(NoMemory)
+        if bytes <= UNCHECKED_BYTES || self.has(bytes) { Ok(()) } else { Err(NoMemory) }
     }
 
     /// Makes a buffer's capacity suffice for `more` bytes.
@@ -62,7 +62,11 @@ impl Headroom {
             return Ok(());
         }
         let step = more.max(buffer.len() / STEP_DIVISOR).max(UNCHECKED_BYTES / 2);
-        (self.has(step) && buffer.try_reserve_exact(step).is_ok()).ok_or(NoMemory)
+        if self.has(step) {
+            buffer.try_reserve_exact(step).map_err(|_| NoMemory)
+        } else {
+            Err(NoMemory)
+        }
     }
 
     fn has(self, bytes: usize) -> bool {
