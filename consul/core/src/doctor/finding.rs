@@ -115,7 +115,7 @@ impl Finding {
     }
 }
 
-/// The size of the datacenter. Members that have left are not counted.
+/// The size of the datacenter. Members that have left are not counted, nor are failed servers that Raft has removed.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Summary {
     pub servers: usize,

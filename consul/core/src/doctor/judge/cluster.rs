@@ -110,21 +110,11 @@ pub(super) fn failed_members(survey: &Survey) -> Vec<Finding> {
         let (cause, remedy) = explain_failure(survey, name);
         Finding::new(Code::MemberFailed, [name], cause.to_owned(), remedy)
     };
-    // Gossip lists a server for days after autopilot has replaced it, and so it does Consul's servers after a move.
-    let voters = leading(survey).map_or_else(
-        || voters(survey),
-        |leader| leader.voters.iter().map(String::as_str).collect_tree(),
-    );
-    let failed = survey.members.iter().filter(|(name, member)| {
-        member.is_server
-            && member.status == MemberStatus::Failed
-            && (voters.is_empty() || voters.contains(name.as_str()))
-    });
-    let mut findings: Vec<_> = failed.map(|(name, _)| finding(name.as_str())).collect();
+    let mut findings: Vec<_> = failed_servers(survey).map(finding).collect();
     // Gossip forgets a failed server after some days, and when the others restart.
     let is_reached =
         |name| survey.live_reports().any(|it| it.1.reaches.iter().any(|it| it == name));
-    for name in voters {
+    for name in current_voters(survey) {
         if !survey.members.contains_key(name) && !is_reached(name) {
             let message = "It is a voter, and no member of the gossip pool.".to_owned();
             let remedy = "Start it, or replace it and run consul force-leave.";
@@ -132,6 +122,23 @@ pub(super) fn failed_members(survey: &Survey) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// The failed servers that still belong to the cluster. Gossip lists a server for days after autopilot has replaced it, and so it
+/// does Consul's servers after a move.
+pub(super) fn failed_servers(survey: &Survey) -> impl Iterator<Item = &str> {
+    let voters = current_voters(survey);
+    let failed =
+        survey.members.iter().filter(|it| it.1.is_server && it.1.status == MemberStatus::Failed);
+    failed.map(|(name, _)| name.as_str()).filter(move |it| voters.is_empty() || voters.contains(it))
+}
+
+/// The leader's voters, or without a leader those of any server.
+fn current_voters(survey: &Survey) -> BTreeSet<&str> {
+    leading(survey).map_or_else(
+        || voters(survey),
+        |leader| leader.voters.iter().map(String::as_str).collect_tree(),
+    )
 }
 
 /// What the leader says of itself.

@@ -72,6 +72,7 @@ fn summarize(survey: &Survey) -> Summary {
     let mut summary = Summary {
         has_leader: survey.live_reports().any(|(_, report)| report.has_leader),
         leader: most_common(survey.servers().filter_map(|it| it.1.leader.as_ref())).cloned(),
+        servers: cluster::failed_servers(survey).count(),
         ..Summary::default()
     };
     for member in survey.members.values() {
@@ -82,7 +83,7 @@ fn summarize(survey: &Survey) -> Summary {
                 .release
                 .iter()
                 .for_each(|it| *summary.releases.entry(it.clone()).or_default() += 1);
-        } else if !has_failed {
+        } else if !has_failed || member.is_server {
             continue;
         }
         if member.is_server {

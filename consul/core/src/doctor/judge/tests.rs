@@ -417,6 +417,16 @@ fn the_summary_counts_live_members_without_a_report_as_unexamined() {
 }
 
 #[test]
+fn a_failed_server_counts_only_while_it_is_a_voter() {
+    assert_eq!(judge_planted(|it| it.fail("s3")).summary.servers, 3);
+    let removed = judge_planted(|it| {
+        it.fail("s3");
+        it.server("s1").voters.pop();
+    });
+    assert_eq!(removed.summary.servers, 2);
+}
+
+#[test]
 fn a_report_of_many_troubles_is_cut_to_fit_a_response() {
     let (mut survey, name) = (healthy(), "a-rather-long-host-name.eu-west-1.example.com");
     (0..50).for_each(|_| survey.cut(&["s1"], name, true));
