@@ -147,7 +147,7 @@ impl Ending {
             Some(_) if self.without_leader == self.seeds => {
                 text += &format!("; none for ≥ {}", range(&leaderless))
             }
-            Some(_) => text += &format!("; none for {}", range(&leaderless)),
+            Some(_) => text += &format!("; none for a total of {}", range(&leaderless)),
         }
         match formed.median {
             Some(_) => text + "; formed after " + &range(&formed),

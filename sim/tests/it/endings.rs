@@ -87,7 +87,7 @@ fn a_lost_leader_is_told_without_any_client() {
     };
     has_in_order(&run("calm", ""), &["ended converged, with a leader that was never lost"]);
     let failover = run("failover", "{ at = '10s', crash = 'leader' }");
-    has_in_order(&failover, &["ended converged, with a leader; none for "]);
+    has_in_order(&failover, &["ended converged, with a leader; none for a total of "]);
     assert!(!failover.contains(OUTAGE), "{failover}");
     let apart = run("apart", "{ at = '10s', partition = [['host1'], ['host2'], ['host3']] }");
     has_in_order(&apart, &[OUTAGE, "ended still split, without a leader; none for ≥ 20.0 s"]);

@@ -27,6 +27,7 @@ mod flight;
 mod folders;
 mod harness;
 mod history_csv;
+mod labels;
 mod missed_pages;
 mod mutants;
 mod network_faults;

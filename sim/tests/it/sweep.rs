@@ -358,6 +358,19 @@ fn compare_pairs_the_seeds_and_says_who_is_faster() {
 }
 
 #[test]
+fn compare_names_the_shared_changes_apart_from_the_difference() {
+    let changes = ["--set", "network.loss=0.01", "--set-b", "config.suspicion_mult=6"];
+    let args = [&["compare", "small.toml", "--seeds", "1", "--no-report"][..], &changes].concat();
+    let out = text(&sim(&folder("compare-shared"), &args).stdout);
+    let legend = [
+        "A: small.toml",
+        "B: small.toml --set config.suspicion_mult=6",
+        "both: --set network.loss=0.01",
+    ];
+    assert_eq!(Vec::from_iter(out.lines().take(3)), legend, "{out}");
+}
+
+#[test]
 fn every_verb_has_help_with_an_example() {
     let dir = folder("help");
     for verb in ["sweep", "merge", "compare", "tune"] {

@@ -32,8 +32,8 @@ Examples:
   sim compare before.toml after.toml --seeds 40 --json
       two files, as JSON
 
-Every seed runs on both sides. sim says on which side the expectations hold, and which figures differ most. For the per-seed
-differences, B minus A, it prints the mean with a 95 % confidence interval (bootstrap), the number of seeds in which B is lower
+Every seed runs on both sides. sim says on which side the expectations hold, and which figures differ most. For the per-seed \
+differences, B minus A, it prints the mean with a 95 % confidence interval (bootstrap), the number of seeds in which B is lower \
 or higher, and the p-value of a sign test. report.html has the charts.
 
 Exit codes:
@@ -147,13 +147,12 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
         console.error(error.to_string());
         return Exit::Failed;
     }
-    let names = [0, 1].map(|side| {
-        let sets =
-            String::from_iter(sets[side].iter().map(|set| format!(" --set {}", one_line(set))));
-        format!("{}{sets}", files[side].display())
-    });
+    // The changes that both sides share would hide the one in which they differ.
+    let shared = sets[0].iter().zip(sets[1].iter()).take_while(|(a, b)| a == b).count();
+    let names =
+        [0, 1].map(|side| format!("{}{}", files[side].display(), as_flags(&sets[side][shared..])));
     let compared = match both_sides(args, [&a, &b], names, seeds, program, console) {
-        Ok(done) => done,
+        Ok(done) => done.sharing(as_flags(&sets[0][..shared])),
         Err(exit) => return exit,
     };
     if let Some(note) = a.root().bytes_note().or(b.root().bytes_note()).filter(|_| !args.quiet) {
@@ -180,6 +179,11 @@ pub(super) fn compare(args: &CompareArgs, program: &Program, console: &mut Conso
     console.error(error.to_string());
     // A comparison has always worked in a directory that cannot be written, so only a report that was asked for must succeed.
     if args.out.is_some() { Exit::Failed } else { Exit::Met }
+}
+
+/// The changes as on a command line, each after a space.
+fn as_flags(sets: &[String]) -> String {
+    String::from_iter(sets.iter().map(|set| format!(" --set {}", one_line(set))))
 }
 
 /// Writes the page, and returns its path.

@@ -27,8 +27,8 @@ Examples:
   sim rehearse cluster.toml --set network.loss=0.02 --seeds 50
       on a worse network, with more seeds
 
-The incidents are a quiet minute, an event at 10 % loss, a crash, a pause of 5 s, a tenth more hosts that join at once, a rolling
-restart, and each zone cut off for a minute. With servers, the leader also crashes, and each zone is lost for good. The scenario's
+The incidents are a quiet minute, an event at 10 % loss, a crash, a pause of 5 s, a tenth more hosts that join at once, a rolling \
+restart, and each zone cut off for a minute. With servers, the leader also crashes, and each zone is lost for good. The scenario's \
 own faults, work and expectations are not used. Each incident is written as a scenario file that `sim run` takes.
 
 Exit codes:

@@ -52,7 +52,8 @@ Examples:
 
 Exit codes:
   0  every expectation was met
-  1  an expectation or invariant failed, and the output names the command that replays it; or the snapshot differs
+  1  an expectation or invariant failed, and the output names the command that replays it;
+     or the snapshot differs
   2  invalid input
   3  system error: a report could not be written, or memory or threads are lacking
   4  with --real: the run is inconclusive, for example because the machine was too busy

@@ -49,7 +49,7 @@ Examples:
   sim swarm --datacenters --count 1000
       several datacenters whose WAN links are cut and healed
   sim swarm cluster.toml --config-dir /etc/consul.d
-      your own hosts, settings, services and clients, with random faults in place of those in the file
+      your own hosts, settings, services and clients, with random faults instead of the file's
 
 Exit codes:
   0  every invariant held

@@ -20,25 +20,28 @@ pub(super) use rows::rows;
 
 const EXAMPLES: &str = "\
 Examples:
-  sim sweep scenarios/52-nodes.toml --grid nodes=16,64,256 --grid network.loss=0,0.1,0.25 --out sweeps/loss
+  sim sweep 52-nodes --grid nodes=16,64,256 --grid network.loss=0,0.1,0.25 --out sweeps/loss
       nine points with the seeds of the file; rerun the command to resume after an interruption
-  sim sweep scenarios/52-nodes.toml --grid config.gossip_nodes=2,3,4 --seeds 100 --shard 3/8 --out sweeps/part3
+  sim sweep 52-nodes --grid config.gossip_nodes=2,3,4 --seeds 100 --shard 3/8 --out sweeps/part3
       the third of eight shards; `sim merge` merges them
   sim sweep split-map --grid 'fault[0].for=10s,20s,60s' --map split_merged --out sweeps/splits
       also a heat map of one figure; on a finished sweep it only draws
 
 A unit is one point with one seed; unit u belongs to shard i/n if u % n = i - 1. Files in DIR:
-  report.html    where the expectations stop holding, with the charts of their figures and of those that vary most
+  report.html    where the expectations stop holding, with the charts of their figures and of
+                 those that vary most
   sweep.json     the manifest; a different sweep cannot use the directory
   results.jsonl  one line of JSON per unit, in order
   table.csv      quantiles of every figure at every point
   table.md       the main figures
-  held.svg       the share of seeds that met the expectations: lines for one axis, a heat map for more; also as PNG
+  held.svg       the share of seeds that met the expectations: lines for one axis, a heat map for
+                 more; also as PNG
   times.svg      for one axis, the main times; also as PNG
   lines-FIGURE.svg
-                 for two axes of which one is numeric, a main time or a --map figure against that axis, with a line
-                 for each value of the other; also as PNG
-  map-FIGURE.svg for each --map, the worst seed at every point; also as PNG. The maps are printed instead of the table
+                 for two axes of which one is numeric, a main time or a --map figure against that
+                 axis, with a line for each value of the other; also as PNG
+  map-FIGURE.svg for each --map, the worst seed at every point; also as PNG. The maps are printed
+                 instead of the table
 
 Exit codes:
   0  done; expectations may have been missed: the table counts them

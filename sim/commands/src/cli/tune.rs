@@ -29,24 +29,26 @@ const EXAMPLES: &str = "\
 Examples:
   sim tune flaky-pod.toml
       the fewest changes of the agents' settings with which the scenario meets its expectations
-  sim tune leader-dies.toml --vary raft_multiplier,rpc_hold_timeout --vary 'service[0].check.interval=2s,5s'
+  sim tune leader-dies.toml --vary rpc_hold_timeout --vary 'service[0].check.interval=2s,5s'
       the same, changing only these settings
-  sim tune --nodes 1000 --loss 0.1 --want detect=5s --want false-failures=1/node-week --want bytes=20kB/s
-      writes a scenario with these three expectations, and searches for it; this runs it with the result:
+  sim tune --nodes 1000 --loss 0.1 --want detect=5s --want false-failures=1/node-week
+      writes a scenario with these two expectations, and searches for settings that meet them
   sim run reports/tune/tuned.toml
+      runs that scenario with the settings that were found
   sim tune --nodes 100 --loss 0.03 --want detect=2x --want false-failures=1/node-day
       can crashes be detected twice as fast at 3 % loss, without false positives?
   sim tune --nodes 200 --pauses share=0.02,on=300ms,p99=2s,off=10s --want detect=10s --want t95=1s
       with 2 % of the nodes pausing repeatedly
 
-The result is confirmed on seeds that the search did not use, and written to agent.json for serf or consul. It holds for the
-simulated number of hosts. The output says what it costs: how long a host may be silent, and when a crash is known.
+The result is confirmed on seeds that the search did not use, and written to agent.json for serf or consul. It holds for the \
+simulated number of hosts. The output says what it costs: how long a host may be silent, and when a crash is known. \
 If no settings pass, sim names the expectations that conflict and the nearest candidates.
 
 Targets, without a scenario:
   detect=5s                     every node detects 95 % of crashes within this time
   detect=2x                     the same, this many times as fast as with the profile `lan`
-  false-failures=1/node-week    false positives per node-second, -minute, -hour, -day, -week or -year
+  false-failures=1/node-week    false positives per node-second, -minute, -hour, -day, -week
+                                or -year
   bytes=20kB/s                  mean bytes sent per node
   t50= t95= t99= t100=1s        95 % of events reach this share of the nodes within this time
 

@@ -273,6 +273,8 @@ fn decimals(size: f64) -> usize {
         size if size >= 100.0 => 0,
         size if size >= 10.0 => 1,
         size if size >= 1.0 => 2,
+        // Three decimals would show a difference that is certain as zero.
+        size if size > 0.0 && size < 0.001 => 6,
         _ => 3,
     }
 }
@@ -341,6 +343,12 @@ mod tests {
         };
         assert_eq!(said([false, true]), "not comparable: an outage did not end in B");
         assert!(said([true, false]).starts_with("B 25.0 s shorter"));
+    }
+
+    #[test]
+    fn a_difference_below_a_millisecond_is_not_rounded_to_zero() {
+        let compared = metric(0, "x", Unit::Latency, &[Some(0.001); 3], &[Some(0.0012); 3]);
+        assert!(compared.words.starts_with("B 0.000200 s slower"), "{}", compared.words);
     }
 
     #[test]

@@ -18,12 +18,21 @@ const COLUMNS: usize = 3;
 /// The table of zones, the table of requests, and the locks that were lost in the seed that the report shows.
 pub(super) fn by_zone(pool: &PoolSummary<'_>) -> Vec<Row> {
     let Some(writes) = crate::zones::measured(pool) else { return Vec::new() };
-    let mut rows = Vec::from_iter(pool.occurrences(Kind::Zone).chunks(COLUMNS).flat_map(table));
+    let zones = pool.occurrences(Kind::Zone);
+    let mut rows = Vec::from_iter(zones.chunks(COLUMNS).flat_map(table));
     let legend = match pool.results.len() {
         1 => format!("  {LONGEST}."),
         seeds => format!("  {LONGEST}: median (worst) of {seeds} seeds."),
     };
     rows.push(Row::main(Text::toned(Tone::Faint, legend)));
+    // A zone that has lost its power would otherwise look like the healthiest.
+    let mut departures = pool.results.iter().flat_map(|it| &it.departures);
+    if zones.len() > 1 && departures.any(|it| it.kind == "crash") {
+        rows.push(Row::main(Text::toned(
+            Tone::Faint,
+            "  A client does not count while its own host is down.",
+        )));
+    }
     // Without an outage, or without a fault that explains it, the latency is what clients notice.
     let is_about_latency = !crate::zones::has_faults(pool.scenario)
         || writes.seeds.iter().all(|it| it.impact.is_unharmed())

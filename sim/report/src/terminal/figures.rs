@@ -288,6 +288,10 @@ fn departure(it: &Occurrence<'_>, pool: &PoolSummary<'_>) -> String {
         text = format!("first suspected {suspected}, {text}");
     }
     text += &restarted(pool, &|other| other.kind == it.kind && other.node == it.name);
+    // A fault of "the leader" hits another host in each seed, and the rows must not look as if all of them had crashed.
+    if it.seeds.len() < pool.results.len() {
+        text += &format!("; in {} of {} seeds", it.seeds.len(), pool.results.len());
+    }
     labelled(&format!("{} {}", it.kind, it.name), text)
 }
 

@@ -59,6 +59,10 @@ pub(super) fn rows(pool: &PoolSummary<'_>) -> Vec<Row> {
     );
     let below = |text: &String| format!("        {text}");
     let mut rows = vec![Row::detail(""), Row::detail(status(pool, &text))];
+    let passed = Vec::from_iter(all.iter().filter(|it| pool.has_held(it)).map(|it| it.name));
+    rows.extend(
+        (!passed.is_empty()).then(|| Row::detail(below(&format!("held: {}", passed.join(", "))))),
+    );
     // The undecided invariants come first, and only they change the verdict's line.
     let caveats = crate::invariants::caveats(pool).into_iter().enumerate();
     rows.extend(caveats.map(|(index, it)| Row::new(index < pool.undecided.len(), below(&it))));

@@ -202,7 +202,8 @@ fn servers(field: &Field<'_>, names: &Names, problems: &mut Problems<'_>) -> Opt
             it.planted = Some(planted);
             it.mutant = ServerMutant::ALL.iter().find(|old| old.1 == name).map(|old| old.0);
         }
-        table.finish(&[], problems);
+        let hint = "write the timeout as `election`: the multiplier 5 is \"1s\" in Uwasa and \"5s\" in HashiCorp's Consul";
+        table.finish(&[("raft_multiplier", hint)], problems);
         (it, count_field.filter(|_| count.is_some())?)
     } else {
         (plain(number(field, 1, SERVERS_MAX, problems)?), field.clone())

@@ -50,7 +50,11 @@ pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Acc
     }
     if changes.has_servers() {
         set_servers(&raw, changes, &account)?;
-        account.raft_multiplier = Some(RaftConfig::read(&raw).multiplier);
+        let raft = RaftConfig::read(&raw);
+        account.raft_multiplier = Some(raft.multiplier);
+        account
+            .notes
+            .extend(raw.has(key!("performance.raft_multiplier")).then(|| election_note(&raft)));
         let mut agent = agent_table(&raw);
         services::translate((&raw, &documents), &mut agent, changes, &mut account)?;
         changes.set("agent", &agent);
@@ -62,6 +66,15 @@ pub(super) fn translate(sources: &[Source], changes: &mut Changes) -> Result<Acc
         }
     }
     Ok(account)
+}
+
+/// Users who tune HashiCorp's Consul would otherwise take Uwasa's shorter failover for theirs.
+fn election_note(raft: &RaftConfig) -> String {
+    let (multiplier, own) = (raft.multiplier, raft.election().as_secs_f64());
+    format!(
+        "raft_multiplier {multiplier} gives Uwasa an election timeout (servers.election) of {own} s, \
+         and HashiCorp's Consul one of {multiplier} s"
+    )
 }
 
 /// The merged settings, and each file as it was written.

@@ -231,6 +231,16 @@ fn tags_of_any_spelling_join_those_of_the_scenario() {
 }
 
 #[test]
+fn a_raft_multiplier_is_not_taken_for_consuls_timeout() {
+    let said = rows(&with(CLUSTER, "c.hcl", "performance { raft_multiplier = 5 }"));
+    assert!(
+        said.contains("(servers.election) of 1 s, and HashiCorp's Consul one of 5 s"),
+        "{said}"
+    );
+    assert!(!rows(&with(CLUSTER, "c.hcl", "")).contains("HashiCorp"));
+}
+
+#[test]
 fn the_keys_show_which_agent_a_file_is_for() {
     let (serf, consul) = (
         r#"{"profile": "wan"}"#,

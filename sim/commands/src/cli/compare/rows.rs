@@ -11,9 +11,9 @@ use crate::study::sweep::{Goal, cell};
 
 pub(super) fn rows(compared: &Compared) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (letter, side) in LETTERS.iter().zip(&compared.sides) {
+    for (label, text) in compared.legend() {
         rows.push(Row::main(
-            Text::toned(Tone::Strong, *letter).and(Tone::Plain, format!(": {}", side.name)),
+            Text::toned(Tone::Strong, label).and(Tone::Plain, format!(": {text}")),
         ));
     }
     let seeds = counted(compared.seeds.len(), "seed");

@@ -32,7 +32,8 @@ Examples:
 
 Exit codes:
   0  success
-  2  invalid input: a missing file, history, datacenter, node, lock, service or zone, or a scenario without servers
+  2  invalid input: a missing file, history, datacenter, node, lock, service or zone,
+     or a scenario without servers
   3  system error";
 
 /// Arguments of `sim why`.

@@ -19,8 +19,8 @@ pub(crate) fn page(compared: &Compared, rerun: &Rerun) -> Result<String, ReportE
         compared.agents()
     );
     let mut page = begin(&title, &compared.findings());
-    for (letter, side) in LETTERS.iter().zip(&compared.sides) {
-        page.element("p class=\"legend\"", &format!("{letter}: {}", side.name));
+    for (label, text) in compared.legend() {
+        page.element("p class=\"legend\"", &format!("{label}: {text}"));
     }
     page.element("p class=\"remark\"", &compared.remark());
     let expectations = compared.expectations();

@@ -15,7 +15,7 @@ const DIFFERING_MAX: usize = 4;
 
 /// The runs of one side.
 pub(crate) struct Side {
-    /// Its file and its changes.
+    /// Its file, and the changes that the other side lacks.
     pub(crate) name: String,
     /// Whose agent it simulates.
     pub(crate) agent: String,
@@ -52,6 +52,8 @@ impl Side {
 /// Two sides over the same seeds.
 pub(crate) struct Compared {
     pub(crate) sides: [Side; 2],
+    /// The changes of both sides, as flags that each begin with a space.
+    shared: String,
     pub(crate) seeds: Vec<u64>,
     pub(crate) comparison: Comparison,
     /// Those of each side.
@@ -62,7 +64,17 @@ impl Compared {
     pub(crate) fn new(sides: [Side; 2], seeds: Vec<u64>) -> Self {
         let figures = sides.each_ref().map(|it| Figure::all(&it.series()));
         let comparison = Comparison::of(&sides[0].runs, &sides[1].runs);
-        Self { sides, seeds, comparison, figures }
+        Self { sides, shared: String::new(), seeds, comparison, figures }
+    }
+
+    pub(crate) fn sharing(self, shared: String) -> Self {
+        Self { shared, ..self }
+    }
+
+    /// A label and a text for each side, and for the changes that they share.
+    pub(crate) fn legend(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let sides = LETTERS.into_iter().zip(self.sides.iter().map(|it| it.name.as_str()));
+        sides.chain(self.shared.strip_prefix(' ').map(|it| ("both", it)))
     }
 
     /// Whose agents are simulated.

@@ -94,20 +94,22 @@ impl Verdicts {
             };
             findings.push(Finding { is_good, text });
         }
-        let (all, own) = (
-            format!("The cluster ended converged {}.", place(&self.has_converged)),
-            ending.in_words(),
-        );
+        let own = ending.in_words();
+        // "With a leader with both A and B" would be hard to read.
+        let state = ending.state().replace(", with a leader", " and had a leader");
+        let ended =
+            |state: &str, sets: &[bool]| format!("The cluster ended {state} {}.", place(sets));
         let text = match ending.severity() {
             _ if is_single => format!("The cluster ended {own}."),
-            (false, false, 0.0) => all.replacen("converged", &ending.state(), 1),
-            _ if self.states.iter().all(|it| *it == ending.state()) => format!(
-                "The cluster ended {} {}. At worst, with {}, it ended {own}.",
-                ending.state(),
-                place(&vec![true; self.states.len()]),
-                name(*worst)
-            ),
-            _ => format!("{all} At worst, with {}, it ended {own}.", name(*worst)),
+            (false, false, 0.0) => ended(&state, &self.has_converged),
+            _ => {
+                let all = if self.states.iter().all(|it| *it == ending.state()) {
+                    ended(&state, &vec![true; self.states.len()])
+                } else {
+                    ended("converged", &self.has_converged)
+                };
+                format!("{all} At worst, with {}, it ended {own}.", name(*worst))
+            }
         };
         findings.extend(
             ending.is_known().then(|| Finding { is_good: ending.trouble().is_none(), text }),
