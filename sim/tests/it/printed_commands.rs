@@ -181,6 +181,7 @@ fn the_command_of_a_page_finds_scenarios_that_were_named_by_absolute_paths() {
     let command = on_page(&dir.join("compare"), "command");
     assert_eq!(command.matches("printed-absolute").count(), 1, "only one is elsewhere: {command}");
     let again = paste(dir, &format!("{command} --out compare"), 0);
-    // The first two lines name the files as they were given.
-    assert_eq!(Vec::from_iter(first.lines().skip(2)), Vec::from_iter(again.lines().skip(2)));
+    // The lines before this one name the files and their changes as they were given.
+    let [first, again] = [&first, &again].map(|it| it.split_once("2 seeds, the same").expect(it).1);
+    assert_eq!(first, again);
 }
