@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
+#[cfg(unix)]
 use uwasa_testkit::campaign;
 
 use crate::program::{folder, sim, text};
