@@ -103,6 +103,30 @@ fn sweeps_and_comparisons_have_the_figures_of_each_zone() {
     assert_in_order(&compared, &["zone.a.writes_unavailable", "s longer"]);
 }
 
+/// The links work, but are too slow for the deadlines of the catalog's checker.
+const FAR_SERVERS: &str = r#"
+nodes = 3
+servers = { count = 3, election = "1s" }
+seeds = 1
+duration = "30s"
+network = { latency = "80ms" }
+"#;
+
+#[test]
+fn a_checker_that_slow_links_switch_off_does_not_blame_an_election() {
+    let case = Case::new("far-servers", FAR_SERVERS);
+    case.sim(0, "run s.toml");
+    let summary = case.summary();
+    let share = |reason: &str| -> f64 {
+        let all = summary["checkers_off"].as_array().expect("a list").iter();
+        let named =
+            all.filter(|it| it["invariant"] == "catalog_converges" && it["reason"] == reason);
+        named.map(|it| number(&it["share"])).sum()
+    };
+    assert!(share("slow or lossy links, or slow disks") > 0.8, "{}", summary["checkers_off"]);
+    assert!(share("an election") < 0.2, "{}", summary["checkers_off"]);
+}
+
 const NO_QUORUM: &str = r#"
 nodes = 5
 servers = 3

@@ -299,6 +299,9 @@ impl Truth {
             _ if host.reached_since.is_none() => {
                 "hosts that are impaired or cut off from the quorum"
             }
+            _ if host.served_since.is_none() && self.stable_leader().is_some() => {
+                "slow or lossy links, or slow disks"
+            }
             _ => "an election",
         }
     }
