@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # 500 agents in one process see each other, deliver an event to all, and survive the end of 50. Gossip may miss an agent
 # or two; the next exchange of full states repairs that, which takes minutes at this size: two are granted.
+# The agents need one whole CPU while they join. On half of one, their probes time out and the cluster never settles.
 #   benches/swarm500.sh [AGENT] [DIR]
 set -euo pipefail
 agent=${1:-target/release/agent} dir=${2:-$(mktemp -d)}
