@@ -103,28 +103,27 @@ fn sweeps_and_comparisons_have_the_figures_of_each_zone() {
     assert_in_order(&compared, &["zone.a.writes_unavailable", "s longer"]);
 }
 
-/// The links work, but are too slow for the deadlines of the catalog's checker.
-const FAR_SERVERS: &str = r#"
-nodes = 3
-servers = { count = 3, election = "1s" }
-seeds = 1
-duration = "30s"
-network = { latency = "80ms" }
-"#;
-
 #[test]
-fn a_checker_that_slow_links_switch_off_does_not_blame_an_election() {
-    let case = Case::new("far-servers", FAR_SERVERS);
-    case.sim(0, "run s.toml");
-    let summary = case.summary();
-    let share = |reason: &str| -> f64 {
-        let all = summary["checkers_off"].as_array().expect("a list").iter();
-        let named =
-            all.filter(|it| it["invariant"] == "catalog_converges" && it["reason"] == reason);
-        named.map(|it| number(&it["share"])).sum()
-    };
-    assert!(share("slow or lossy links, or slow disks") > 0.8, "{}", summary["checkers_off"]);
-    assert!(share("an election") < 0.2, "{}", summary["checkers_off"]);
+fn a_checker_that_is_off_under_a_leader_does_not_blame_an_election() {
+    let too_slow = "limited bandwidth, or too much delay or loss for the timeouts";
+    let impaired = "a leader that is impaired or cut off";
+    let hang = r#"fault = [{ at = "5s", for = "20s", hang_disk = "leader" }]"#;
+    for (cause, invariant, reason) in [
+        (r#"network = { latency = "80ms" }"#, "catalog_converges", too_slow),
+        (r#"network = { bandwidth = "1000MB/s" }"#, "catalog_converges", too_slow),
+        (hang, "replication", impaired),
+    ] {
+        let cluster = "nodes = 5\nservers = 3\nseeds = 1\nduration = \"30s\"";
+        let case = Case::new("checker-off", &format!("{cluster}\n{cause}"));
+        case.sim(0, "run s.toml");
+        let off = &case.summary()["checkers_off"];
+        let share = |reason: &str| -> f64 {
+            let all = off.as_array().expect("a list").iter();
+            let named = all.filter(|it| it["invariant"] == invariant && it["reason"] == reason);
+            named.map(|it| number(&it["share"])).sum()
+        };
+        assert!(share(reason) > 2.0 * share("an election"), "{cause}: {off}");
+    }
 }
 
 const NO_QUORUM: &str = r#"

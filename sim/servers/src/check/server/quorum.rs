@@ -9,7 +9,8 @@
 //! A host is *served* if all of these hold:
 //!
 //! - It is healthy, and has working links to a stable quorum. A working link has at most 1% loss, and a delay of at most a twentieth of
-//!   the election timeout and of every client's `timeout`. The same limit applies to an fsync.
+//!   the election timeout and of every client's `timeout`. The same limit applies to an fsync. The network has no limit on
+//!   bandwidth.
 //! - Every other server is stopped, cut off from the whole quorum, or healthy and linked to all of it. Raft promises nothing under
 //!   partial cuts, or while a slow server can stay the leader.
 //! - If it is a new server, all of the quorum have its `id` tag. In a calm under Uwasa's rules, `leadership` bounds that wait.

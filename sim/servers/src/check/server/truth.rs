@@ -299,10 +299,9 @@ impl Truth {
             _ if host.reached_since.is_none() => {
                 "hosts that are impaired or cut off from the quorum"
             }
-            _ if host.served_since.is_none() && self.stable_leader().is_some() => {
-                "slow or lossy links, or slow disks"
-            }
-            _ => "an election",
+            _ if self.leader.is_none() => "an election",
+            _ if self.stable_leader().is_none() => "a leader that is impaired or cut off",
+            _ => "limited bandwidth, or too much delay or loss for the timeouts",
         }
     }
 
