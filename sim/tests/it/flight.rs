@@ -99,11 +99,14 @@ fn a_recording_of_format_3_has_the_incidents_of_several_processes() {
 }
 
 #[test]
-fn a_recording_of_release_0_2_0_is_explained() {
-    let (said, summary) = replay(&folder("files-flight-0.2.0"), "recording-0.2.0");
-    for (member, cause) in [("web2", "left"), ("web3", "process_down")] {
-        let found = about(&summary["members"], member).next().expect(member);
-        assert_eq!(found["cause"], cause, "{said}");
+fn the_recordings_of_releases_0_2_0_and_0_3_0_are_explained() {
+    for release in ["0.2.0", "0.3.0"] {
+        let dir = folder(&format!("files-flight-{release}"));
+        let (said, summary) = replay(&dir, &format!("recording-{release}"));
+        for (member, cause) in [("web2", "left"), ("web3", "process_down")] {
+            let found = about(&summary["members"], member).next().expect(member);
+            assert_eq!(found["cause"], cause, "{said}");
+        }
     }
 }
 

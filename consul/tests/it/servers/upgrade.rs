@@ -168,6 +168,11 @@ fn three_servers_of_release_56f68e91_open_with_their_acls() {
     open_three_servers("release-56f68e91");
 }
 
+#[test]
+fn three_servers_of_release_227c8621_open_with_their_acls() {
+    open_three_servers("release-227c8621");
+}
+
 fn open_three_servers(fixture: &str) {
     let mut cluster = Cluster::prepared(3, 0);
     for agent in &mut cluster.agents {

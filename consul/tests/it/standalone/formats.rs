@@ -271,6 +271,14 @@ fn release_56f68e91_opens_completely() {
 }
 
 #[test]
+fn release_227c8621_opens_completely() {
+    assert_opens_with_acls("release-227c8621", |agent| {
+        assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "227c8621");
+        assert_logins_of_format_9(agent);
+    });
+}
+
+#[test]
 fn release_b87b5c2_opens_completely() {
     assert_opens_with_acls("release-b87b5c2", |agent| {
         assert_eq!(agent.get("/v1/catalog/node/release")["Node"]["Address"], "b87b5c2");
