@@ -32,6 +32,7 @@ pub mod action;
 pub mod agent;
 pub mod api;
 pub mod auto_encrypt;
+pub mod cache_sizes;
 pub mod dns;
 pub mod doctor;
 pub mod egress;

@@ -25,6 +25,7 @@ use uwasa_agent::descriptors;
 use uwasa_agent::file::{ReadError, read_bytes, write_atomically};
 use uwasa_agent::go::errors::os_text;
 use uwasa_consul_core::agent::{ClusterError, Settings, outcome};
+use uwasa_consul_core::cache_sizes::CacheSizes;
 use uwasa_consul_core::entry::Peer;
 use uwasa_consul_core::http::RequestContext;
 use uwasa_consul_core::rpc::{Credential, RpcRequest};
@@ -349,6 +350,8 @@ fn settings(config: &Config, identity: &NodeIdentity, tokens: &Tokens) -> Settin
     // A client may share its configuration file with the servers, whose limit says nothing about its own host.
     settings.memory =
         backup::memory::limit(if config.server { config.limits.memory_mb } else { 0 });
+    let unthrottled = settings.memory.min(uwasa_platform_runtime::limits::unthrottled_memory());
+    settings.caches = CacheSizes::within(unthrottled, config.server);
     settings.body_max = http::body_limit(&settings.context);
     settings.timestamp = |time| clock::rfc3339(UNIX_EPOCH + time);
     settings

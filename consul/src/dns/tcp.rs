@@ -24,8 +24,6 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const PENDING_MAX: usize = 128;
 /// Answers up to this size are bounded by [`PENDING_MAX`] alone.
 const SMALL_BYTES_MAX: usize = 1_024;
-/// Bytes of larger answers that wait to be written, on all connections; further ones become SERVFAIL.
-const UNSENT_BYTES_MAX: usize = 64 << 20;
 
 /// What decides which connection is closed for a new one: the least goes first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +32,7 @@ struct Activity {
     last: Instant,
 }
 
-/// An answer that waits to be written, and its share of [`UNSENT_BYTES_MAX`].
+/// An answer that waits to be written, and its share of the bytes that such answers may take.
 type Unsent = (Option<Vec<u8>>, Option<OwnedSemaphorePermit>);
 
 struct Connection {
@@ -61,7 +59,8 @@ fn next_message(buffer: &mut BytesMut) -> Option<BytesMut> {
 /// Accepts connections for ever. At the limit the one that has been idle longest is closed, so silent clients lock nobody
 /// out.
 pub(super) async fn serve(dns: Arc<Dns>, listener: TcpListener, connections_max: usize) {
-    let unsent_bytes = Arc::new(Semaphore::new(UNSENT_BYTES_MAX));
+    // Larger answers that would exceed this on all connections together become SERVFAIL.
+    let unsent_bytes = Arc::new(Semaphore::new(dns.driver.pool().budget_bytes()));
     let mut open: Vec<(Arc<Mutex<Activity>>, JoinHandle<()>)> = Vec::new();
     loop {
         let Ok((stream, peer)) = listener.accept().await else {

@@ -165,6 +165,7 @@ impl Driver {
                 }
             }
             self.deliver(link, messages.drain(..), bytes).await;
+            self.pool().headroom.note_received(bytes);
         }
     }
 

@@ -37,6 +37,7 @@ use uwasa_consul_core::rpc::RpcRequest;
 use uwasa_consul_core::server::{self, Failed, View};
 use uwasa_consul_core::storage::Files;
 use uwasa_core::time::Instant;
+use uwasa_platform_runtime::limits;
 
 use crate::egress::RenderPool;
 use crate::tls::Tls;
@@ -155,8 +156,8 @@ impl Driver {
         let (origin, revision) = (Clock::now(), local.revision());
         settings.epoch = clock::wall();
         let has_acls = settings.acl.is_enabled;
-        let headroom =
-            Headroom::new(settings.memory, uwasa_platform_runtime::usage::memory_counted);
+        let process = memory::ThisProcess::default();
+        let headroom = Headroom::new(settings.memory, limits::memory(), Box::new(process.clone()));
         let (address, has_consul_log) = (settings.address, settings.awaits_restore);
         let saver = files.clone().map(save::start);
         let mut agent = Agent::open(settings, local, files, rng::bytes(), Instant::ZERO)?;
@@ -197,6 +198,7 @@ impl Driver {
             tls,
             pool: RenderPool::start(headroom).map_err(StartError::Thread)?,
         }));
+        process.attach(&driver);
         if let Some((server, raft)) = server.zip(driver.0.raft.as_ref()) {
             raft::spawn(driver.clone(), server, raft, jobs).map_err(StartError::Thread)?;
         }
@@ -319,7 +321,14 @@ impl Driver {
     }
 
     fn step<T>(&self, call: impl FnOnce(&mut State, Instant) -> T) -> T {
-        let mut state = self.lock();
+        self.step_locked(self.lock(), call)
+    }
+
+    fn step_locked<T>(
+        &self,
+        mut state: MutexGuard<'_, State>,
+        call: impl FnOnce(&mut State, Instant) -> T,
+    ) -> T {
         // Read under the lock, so that the agent's time never runs backwards.
         let now = self.now();
         let result = call(&mut state, now);

@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use uwasa_consul_core::egress::BUDGET_BYTES;
 use uwasa_consul_core::headroom::Headroom;
 use uwasa_core::time::Instant;
 
@@ -14,8 +13,8 @@ use uwasa_core::time::Instant;
 const LEVEL: u32 = 1;
 /// The memory is checked after each piece of a body.
 const PIECE_BYTES: usize = 1 << 20;
-/// The size of the bodies that are remembered, apart from the latest.
-const RECENT_BYTES: usize = 16 << 20;
+/// The bodies that are remembered, apart from the latest, take this fraction of the budget for responses.
+const RECENT_DIVISOR: usize = 4;
 /// The watchers of one change come in quick succession.
 const RECENT_TIME: Duration = Duration::from_secs(2);
 
@@ -48,25 +47,25 @@ pub(super) struct Recent(VecDeque<Entry>);
 
 impl Recent {
     /// The place for the compressed form of a body.
-    pub(super) fn slot(&mut self, body: Bytes, now: Instant) -> Slot {
+    pub(super) fn slot(&mut self, body: Bytes, budget_bytes: usize, now: Instant) -> Slot {
         // Remembering a huge body would take the memory that the next one needs.
-        if body.len() > BUDGET_BYTES {
+        if body.len() > budget_bytes {
             return Slot::default();
         }
         let known = self.0.iter().position(|it| std::ptr::eq::<[u8]>(&*it.body, &*body));
         let compressed =
             known.and_then(|at| self.0.remove(at)).map(|it| it.compressed).unwrap_or_default();
-        self.trim(now);
+        self.trim(budget_bytes / RECENT_DIVISOR, now);
         self.0.push_front(Entry { body, compressed: Arc::clone(&compressed), used: now });
         compressed
     }
 
-    fn trim(&mut self, now: Instant) {
+    fn trim(&mut self, bytes_max: usize, now: Instant) {
         let mut bytes = 0;
         self.expire(now);
         self.0.retain(|it| {
             bytes += it.body.len();
-            bytes <= RECENT_BYTES
+            bytes <= bytes_max
         });
     }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant as Clock};
 
 use tokio::sync::watch;
-use uwasa_consul_core::egress::{BUDGET_BYTES, Budget, Caller, FairQueue, Refusal};
+use uwasa_consul_core::egress::{Budget, Caller, FairQueue, Refusal};
 use uwasa_consul_core::headroom::Headroom;
 use uwasa_core::time::Instant;
 
@@ -67,7 +67,10 @@ impl RenderPool {
     /// A thread cannot start.
     pub(crate) fn start(headroom: Headroom) -> io::Result<Arc<Self>> {
         let pool = Arc::new(Self {
-            state: Mutex::default(),
+            state: Mutex::new(State {
+                budget: Budget::within(headroom.limit()),
+                ..State::default()
+            }),
             has_work: Condvar::new(),
             has_urgent_work: Condvar::new(),
             is_full: watch::Sender::new(false),
@@ -91,13 +94,18 @@ impl RenderPool {
         self.is_full.subscribe()
     }
 
+    /// The size of the budget for unsent responses.
+    pub(crate) fn budget_bytes(&self) -> usize {
+        self.lock().budget.size()
+    }
+
     pub(crate) fn gauges(&self) -> [(&'static str, u64); 4] {
         let state = self.lock();
         [
             ("render.queued", state.queue.waiting() + state.urgent.waiting()),
             ("render.running", state.running),
             ("responses.bytes", state.budget.bytes()),
-            ("responses.budget_bytes", BUDGET_BYTES),
+            ("responses.budget_bytes", state.budget.size()),
         ]
         .map(|(name, value)| (name, value as u64))
     }

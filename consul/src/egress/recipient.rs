@@ -250,7 +250,8 @@ impl Recipient {
             let mut state = pool.lock();
             // Not `body` itself, which would stay charged.
             let plain = state.budget.find(&body)?.clone();
-            let slot = state.compressed.slot(plain, pool.now());
+            let budget_bytes = state.budget.size();
+            let slot = state.compressed.slot(plain, budget_bytes, pool.now());
             drop(state);
             let compress_once = || {
                 metrics::counter!("render.compressed").increment(1);

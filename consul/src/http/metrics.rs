@@ -9,7 +9,8 @@ use hyper::Method;
 use metrics::Histogram;
 use rustls::pki_types::UnixTime;
 use serde_json::{Value, json};
-use uwasa_agent::metrics::{Figure, Kind, runtime_gauges};
+use tokio::sync::{Mutex, MutexGuard};
+use uwasa_agent::metrics::{Exposition, Figure, Kind, runtime_gauges};
 use uwasa_agent::task;
 use uwasa_consul_core::acl::Authorizer;
 use uwasa_consul_core::api::{self, Operation};
@@ -79,7 +80,8 @@ pub(super) fn push_gauges(agent: &Arc<RunningAgent>) {
     let agent = Arc::clone(agent);
     task::spawn(async move {
         loop {
-            let services = count_services(&agent, Authorizer::default()).await;
+            let services =
+                count_services(&agent, Authorizer::default()).await.map(|(counts, _)| counts);
             for (name, value) in current(&agent, services.as_ref()) {
                 // Without host names, the zeros of a client would overwrite the figures of the servers.
                 if agent.config.server
@@ -94,10 +96,21 @@ pub(super) fn push_gauges(agent: &Arc<RunningAgent>) {
 }
 
 /// On a server that has state: its instances by health. A large catalog takes too long for a thread that serves requests.
-async fn count_services(agent: &RunningAgent, caller: Authorizer) -> Option<ServiceCounts> {
-    let (view, only_passing) = (agent.driver.view(), agent.is_dns_only_passing());
-    view.has_state().then_some(())?;
-    let count = move || count_instances(&view.store, &caller, only_passing);
+///
+/// Callers take turns, and each holds its turn until it has made its page. Otherwise each of many scrapes at once would hold a thread
+/// and the counts of all services.
+async fn count_services(
+    agent: &RunningAgent,
+    caller: Authorizer,
+) -> Option<(ServiceCounts, MutexGuard<'static, ()>)> {
+    static TURN: Mutex<()> = Mutex::const_new(());
+    if !agent.driver.view().has_state() {
+        return None;
+    }
+    let turn = TURN.lock().await;
+    let view = agent.driver.view();
+    let only_passing = agent.is_dns_only_passing();
+    let count = move || (count_instances(&view.store, &caller, only_passing), turn);
     tokio::task::spawn_blocking(count).await.ok()
 }
 
@@ -163,7 +176,7 @@ pub(super) async fn show(
     prometheus: bool,
     pretty: bool,
 ) -> Response {
-    let services = count_services(agent, caller).await;
+    let (services, _turn) = count_services(agent, caller).await.unzip();
     agent.driver.publish_counters();
     if !prometheus {
         return Response::json(&last_interval(agent, services.as_ref()), pretty);
@@ -183,19 +196,30 @@ pub(super) async fn show(
     for (name, value) in current(agent, services.as_ref()) {
         page.set_gauge(&name, value as f64);
     }
-    for (service, counts) in services.iter().flat_map(|it| &it.readable) {
-        for (health, count) in
-            [Health::Passing, Health::Warning, Health::Critical].into_iter().zip(counts)
-        {
-            let labels = [("service", service.as_str()), ("status", health.as_str())];
-            page.set_labelled_gauge("service.instances", &labels, *count as f64);
-        }
-    }
     runtime_gauges().for_each(|(name, value)| page.set_gauge(name, value));
-    let mut response = Response::text(200, format!("{page}{rest}"));
+    let instances = services.as_ref().map(service_instances).unwrap_or_default();
+    let mut response = Response::text(200, format!("{page}{instances}{rest}"));
     response.headers =
         vec![("Content-Type", "text/plain; version=0.0.4; charset=utf-8".to_owned())];
     response
+}
+
+/// The family `service.instances`. Only the page for Prometheus has it, because callers choose the values of its labels.
+fn service_instances(services: &ServiceCounts) -> String {
+    const NAME: &str = "consul_service_instances";
+    let mut page = Exposition::default();
+    if !services.readable.is_empty() {
+        page.family(NAME, Kind::Gauge, None);
+    }
+    let statuses = [Health::Passing, Health::Warning, Health::Critical]
+        .map(|health| Exposition::label("status", health.as_str()));
+    for (service, counts) in &services.readable {
+        let service = Exposition::label("service", service);
+        for (status, count) in statuses.iter().zip(counts) {
+            page.value(NAME, &format!("{service},{status}"), count);
+        }
+    }
+    page.finish()
 }
 
 fn last_interval(agent: &RunningAgent, services: Option<&ServiceCounts>) -> Value {

@@ -69,6 +69,8 @@ const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const LINGER: Duration = Duration::from_millis(500);
 /// An upload is not idle while it brings this much each second.
 const PROGRESS_BYTES: usize = 4 << 10;
+/// The free memory is checked after so many bytes of a body.
+const UPLOAD_CHECK_BYTES: usize = 64 << 10;
 
 type Answer = hyper::Response<Either<Full<Bytes>, Stream>>;
 
@@ -141,28 +143,43 @@ async fn whole_body(
 ) -> Result<Bytes, Response> {
     let Some(body) = body.filter(|it| !it.is_end_stream()) else { return Ok(Bytes::new()) };
     let limit = body_limit(&agent.context).min(agent.config.limits.http_max_request_body_size);
-    Box::pin(read_body(body, limit, activity)).await
+    Box::pin(read_body(body, limit, agent.driver.pool().headroom, activity)).await
 }
 
-async fn read_body(body: Upload, limit: usize, activity: &Activity) -> Result<Bytes, Response> {
+async fn read_body(
+    body: Upload,
+    limit: usize,
+    headroom: Headroom,
+    activity: &Activity,
+) -> Result<Bytes, Response> {
     let too_large =
         || Response::text(413, format!("the body is cut off, or larger than {limit} bytes"));
     if body.size_hint().lower() > limit as u64 {
         return Err(too_large());
     }
-    let mut received = 0;
-    let body = body.map_frame(move |frame| {
-        received += frame.data_ref().map_or(0, Bytes::len);
-        if received >= PROGRESS_BYTES {
-            received = 0;
-            activity.set_waiting(Instant::now());
+    let read = async {
+        let mut body = Limited::new(body, limit);
+        let mut pieces = Vec::new();
+        let mut since_progress = 0;
+        let mut since_check = 0;
+        while let Some(frame) = body.frame().await {
+            let piece = frame.map_err(|_| too_large())?.into_data().unwrap_or_default();
+            since_progress += piece.len();
+            since_check += piece.len();
+            pieces.push(piece);
+            if since_progress >= PROGRESS_BYTES {
+                since_progress = 0;
+                activity.set_waiting(Instant::now());
+            }
+            if since_check >= UPLOAD_CHECK_BYTES {
+                since_check = 0;
+                headroom.admit_upload().map_err(|_| refused(Refusal::NoMemoryForBody))?;
+            }
         }
-        frame
-    });
-    match tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, limit).collect()).await {
-        Ok(body) => Ok(body.map_err(|_| too_large())?.to_bytes()),
-        Err(_) => Err(Response::text(408, "the body took too long")),
-    }
+        Ok(if pieces.len() == 1 { pieces.remove(0) } else { pieces.concat().into() })
+    };
+    let timed = tokio::time::timeout(BODY_TIMEOUT, read).await;
+    timed.unwrap_or_else(|_| Err(Response::text(408, "the body took too long")))
 }
 
 /// The datacenter of a valid restore, whose body is streamed; empty for the own one. `None`: the request is none.

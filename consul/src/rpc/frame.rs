@@ -189,13 +189,23 @@ mod tests {
 
     #[tokio::test]
     async fn a_reply_without_memory_becomes_an_error_and_the_next_frame_arrives() {
-        use uwasa_consul_core::headroom::{NoMemory, UNCHECKED_BYTES};
+        use uwasa_consul_core::headroom::{LARGE_BYTES, NoMemory, Process};
         use uwasa_consul_core::rpc::RpcResponse;
 
-        let (body, mut sent) = (Bytes::from(vec![7; 3 * UNCHECKED_BYTES]), Vec::new());
+        struct Full;
+        impl Process for Full {
+            fn used(&self) -> u64 {
+                u64::MAX
+            }
+            fn release_free_pages(&self) {}
+            fn drop_caches(&self) {}
+        }
+
+        let (body, mut sent) = (Bytes::from(vec![7; 3 * LARGE_BYTES]), Vec::new());
         Message::Reply(9, RpcResponse::Nodes(body.clone())).encode(&mut sent);
         Message::Raft(body.clone()).encode(&mut sent);
-        let (mut stream, limits) = (&sent[..], (FRAME_MAX, Headroom::new(0, || 0)));
+        let (mut stream, limits) =
+            (&sent[..], (FRAME_MAX, Headroom::new(1 << 30, 1 << 30, Box::new(Full))));
         let (kind, payload) = next(&mut stream, limits, || ()).await.unwrap();
         let Ok(Some(Message::Reply(9, response))) = Message::decode(kind, payload) else {
             panic!()

@@ -63,13 +63,6 @@ impl Page {
         }
     }
 
-    /// Sets a series that only this page has, because callers choose the values of its labels.
-    pub(crate) fn set_labelled_gauge(&mut self, name: &str, labels: &[(&str, &str)], value: f64) {
-        let labels =
-            Vec::from_iter(labels.iter().map(|(label, value)| Exposition::label(label, value)));
-        self.family(name, Kind::Gauge).series.entry(labels.join(",")).or_default().value = value;
-    }
-
     /// Sets a part of a counter. The parts replace the whole, or a sum over the labels would count twice.
     pub(crate) fn set_part(&mut self, name: &str, labels: String, value: u64) {
         let series = &mut self.family(name, Kind::Counter).series;

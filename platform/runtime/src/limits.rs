@@ -1,11 +1,10 @@
 //! The limits of this process: open files and memory.
 
-use std::path::Path;
-use std::{fs, io};
+use std::io;
 
 #[cfg(unix)]
 use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit};
-use uwasa_platform::memory::ADDRESS_SPACE;
+use uwasa_platform::memory::{ADDRESS_SPACE, cgroup};
 
 /// The soft limit; `u64::MAX` for none.
 #[cfg(unix)]
@@ -68,8 +67,8 @@ pub fn memory() -> u64 {
         let addresses = Resource::RLIMIT_AS;
         least = least.min(soft(Resource::RLIMIT_DATA)).min(soft(addresses) / 2);
     }
-    if uwasa_platform::uses_linux_paths() {
-        least = least.min(system_limit(|path| fs::read_to_string(path).unwrap_or_default()));
+    for limit in cgroup::limits().iter().filter(|limit| !limit.only_throttles) {
+        least = least.min(limit.bytes);
     }
     match crate::host::ram().total {
         0 => least,
@@ -77,45 +76,8 @@ pub fn memory() -> u64 {
     }
 }
 
-fn system_limit(read: impl Fn(&str) -> String) -> u64 {
-    let total =
-        |line: &str| line.strip_prefix("MemTotal:")?.strip_suffix("kB")?.trim().parse::<u64>().ok();
-    let mut least = read("/proc/meminfo").lines().find_map(total).map_or(u64::MAX, |kib| kib << 10);
-    for line in read("/proc/self/cgroup").lines() {
-        let (mount, group, file) = match line.splitn(3, ':').collect::<Vec<_>>()[..] {
-            [_, "", group] => ("/sys/fs/cgroup", group, "memory.max"),
-            [_, "memory", group] => ("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes"),
-            _ => continue,
-        };
-        // The limit may be that of a slice or pod, and a container sees its own group as the root.
-        for group in Path::new(group).ancestors() {
-            let limit = read(&format!("{mount}{}", group.join(file).display()));
-            least = least.min(limit.trim().parse().unwrap_or(u64::MAX));
-        }
-    }
-    least
-}
-
-#[cfg(test)]
-#[cfg(unix)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_limit_of_a_parent_cgroup_counts_in_both_versions() {
-        for (groups, limit) in
-            [("0::/pod/app", 500), ("4:memory:/docker/a\n0::/", 700), ("", 2_048)]
-        {
-            let read = |path: &str| {
-                String::from(match path {
-                    "/proc/meminfo" => "MemTotal:   2 kB\n",
-                    "/proc/self/cgroup" => groups,
-                    "/sys/fs/cgroup/pod/memory.max" => "500\n",
-                    "/sys/fs/cgroup/memory/memory.limit_in_bytes" => "700\n",
-                    _ => "max\n",
-                })
-            };
-            assert_eq!(system_limit(read), limit);
-        }
-    }
+/// The same as [`memory`], but no more than `memory.high` of the process's cgroups. Above that, the system slows the process down.
+#[must_use]
+pub fn unthrottled_memory() -> u64 {
+    cgroup::limits().iter().map(|limit| limit.bytes).fold(memory(), u64::min)
 }

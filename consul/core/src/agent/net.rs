@@ -15,6 +15,7 @@ use crate::agent::{
     Settings, WanMember,
 };
 use crate::api::{Reply, RequestContext};
+use crate::cache_sizes::CacheSizes;
 use crate::entry::Peer;
 use crate::http::{self, Parsed, TokenKind};
 use crate::local::{Caller, Local};
@@ -92,6 +93,13 @@ impl Net {
         net
     }
 
+    pub(super) fn restart_with_memory(&mut self, n: u8, memory: u64) {
+        self.memory = memory;
+        self.isolate(n);
+        self.isolated.remove(&n);
+        self.start(n);
+    }
+
     /// Starts an agent. It has no state, unless it has a disk.
     pub(super) fn start(&mut self, n: u8) {
         let (name, now) = (context(n).node, self.now);
@@ -100,6 +108,7 @@ impl Net {
         settings.server =
             (n != CLIENT).then(|| server::Settings::new(peer, 1, Duration::from_secs(1)));
         settings.memory = self.memory;
+        settings.caches = CacheSizes::within(self.memory, n != CLIENT);
         settings.awaits_restore = self.consul_logs.contains(&n);
         let acl = &mut settings.acl;
         (acl.is_enabled, acl.default_policy) = (true, DefaultPolicy::Deny);

@@ -16,6 +16,7 @@ use super::{Body, Consistency, Error, Format, Selection};
 use crate::acl::{Authorizer, Denied, HIDDEN, Resource};
 use crate::entry::{PreparedQuery, QueryOptions};
 use crate::filter::schema;
+use crate::json::Lazy;
 use crate::query::{self, Failover, Instance, ResolveError, Resolved, Source, TemplateError};
 use crate::store::{QueryRow, Scope, Store};
 
@@ -172,12 +173,21 @@ pub(crate) fn resolve<'a>(store: &'a Store, name: &str) -> Result<Resolved<'a>, 
 }
 
 /// Adds the fields that Consul adds here. The headers have the real values.
-fn with_query_meta(mut answer: Value, consistency: Consistency, format: Format<'_>) -> Body {
+fn with_query_meta(mut answer: Value, consistency: Consistency) -> Value {
     answer["Index"] = json!(0);
     answer["LastContact"] = json!(0);
     answer["KnownLeader"] = json!(true);
     answer["ConsistencyLevel"] = json!(consistency.as_str());
-    format.json(&answer)
+    answer
+}
+
+/// The result of a prepared query.
+#[derive(Serialize)]
+struct Executed<Nodes> {
+    #[serde(flatten)]
+    rest: Value,
+    #[serde(rename = "Nodes")]
+    nodes: Nodes,
 }
 
 pub(super) fn explain(
@@ -188,7 +198,8 @@ pub(super) fn explain(
     format: Format<'_>,
 ) -> Result<Body, Error> {
     let Resolved { row, query, options } = resolve(store, name)?;
-    Ok(with_query_meta(json!({"Query": shape(row, &query, &options, caller)}), consistency, format))
+    let answer = json!({"Query": shape(row, &query, &options, caller)});
+    Ok(format.json(&with_query_meta(answer, consistency)))
 }
 
 /// A request to run a prepared query.
@@ -272,10 +283,10 @@ impl Execution {
             limit,
             shape,
         )?;
-        let mut answer = json!({
+        let rest = json!({
             "Service": query.service, "DNS": {"TTL": query.ttl}, "Datacenter": format.datacenter, "Failovers": count,
         });
-        answer["Nodes"] = found.iter().map(|one| json!(shape(one))).collect();
-        Ok(with_query_meta(answer, consistency, format))
+        let nodes = Lazy(|| found.iter().map(shape));
+        format.large_json(&Executed { rest: with_query_meta(rest, consistency), nodes })
     }
 }

@@ -348,7 +348,7 @@ impl Read {
                 query::explain(store, name, self.consistency, viewer.0, format)?
             }
             Query::Execute(execution) => execution.run(store, self.consistency, format, viewer)?,
-            Query::Summary(summary) => format.json(&summary.answer(store)),
+            Query::Summary(summary) => format.large_json(&summary.answer(store))?,
             Query::Delta(_) => {
                 return Err(Error::Invalid("only an agent serves subscriptions".to_owned()));
             }

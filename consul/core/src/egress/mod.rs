@@ -52,6 +52,11 @@ pub enum Refusal {
         "overloaded: the read has waited too long behind other large reads. Retry later, or read less at once"
     )]
     Expired,
+    /// The body of a request does not fit into the memory.
+    #[error(
+        "overloaded: the agent has no free memory for the body of this request. Retry later, or give the agent more memory"
+    )]
+    NoMemoryForBody,
     /// A rendered response was dropped.
     #[error(
         "overloaded: the response was dropped, because unread responses fill the memory for them. A write may have taken effect"
@@ -65,7 +70,9 @@ pub enum Refusal {
 impl From<Refusal> for api::Error {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::QueueFull | Refusal::Expired => Self::Busy(refusal.to_string()),
+            Refusal::QueueFull | Refusal::Expired | Refusal::NoMemoryForBody => {
+                Self::Busy(refusal.to_string())
+            }
             // 429 would promise that the request had no effect.
             Refusal::Dropped | Refusal::Failed => Self::Failed(refusal.to_string()),
         }

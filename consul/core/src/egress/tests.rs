@@ -117,3 +117,14 @@ fn downloads_take_no_room_from_deltas_and_a_pause_holds_back_none() {
     assert_eq!(backlog.deadline(), Some(Instant::from_nanos(5 * SECOND)));
     assert_eq!((backlog.review(false).len(), backlog.review(true).len()), (0, 1));
 }
+
+#[test]
+fn a_small_agent_has_a_smaller_budget() {
+    for (mebibytes, is_full) in [(100, true), (512, false)] {
+        let mut budget = Budget::within(mebibytes << 20);
+        for _ in 0..3 {
+            budget.charge(HOST, &body(5));
+        }
+        assert_eq!(budget.is_full(), is_full);
+    }
+}

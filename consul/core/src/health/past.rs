@@ -9,8 +9,6 @@ use super::Health;
 use crate::entry::folded;
 use crate::store::{Condition, Observation};
 
-/// The limit of the estimated memory of all changes.
-pub(super) const BYTES_MAX: usize = 56 << 20;
 /// No instance keeps more changes, so that the report on a service stays small.
 const CHANGES_MAX: usize = 1_000;
 /// When the memory is full, an instance loses its oldest changes only while it has more than these.
@@ -115,7 +113,7 @@ pub(super) enum Beginning {
     Start,
     /// It has received a snapshot in place of the entries that it had missed.
     Snapshot,
-    /// It has forgotten instances to stay within [`BYTES_MAX`].
+    /// It has forgotten instances to stay within its memory.
     Memory,
     /// It has not caught up with a leader yet, and so has no records.
     Behind,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use uwasa_core::time::SECOND;
 
 use super::Health;
-use super::past::{BYTES_MAX, Beginning, BoundedPast, Key, Onset, Past, key_of};
+use super::past::{Beginning, BoundedPast, Key, Onset, Past, key_of};
 use super::transition_log::TransitionLog;
 use crate::store::{Condition, Observation, Store};
 
@@ -30,8 +30,9 @@ pub(crate) struct Update<'a> {
     pub(crate) was_current: bool,
 }
 
-#[derive(Default)]
 pub(crate) struct Recorder {
+    /// The limit of the estimated memory of all changes.
+    bytes_max: usize,
     /// `None` until the server has caught up: it cannot date the entries that it replays.
     kept: Option<BoundedPast>,
     /// Why the past will begin when the server has caught up.
@@ -44,6 +45,17 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes_max,
+            kept: None,
+            beginning: Beginning::Start,
+            clock: None,
+            restored: BTreeMap::new(),
+            log: TransitionLog::default(),
+        }
+    }
+
     pub(crate) fn update(&mut self, update: &Update<'_>) {
         let &Update { before, after, wall, .. } = update;
         if after.at() != before.at() {
@@ -53,7 +65,7 @@ impl Recorder {
             _ if self.kept.is_none() => {}
             Some(observations) => observations.iter().for_each(|it| self.observe(it, update)),
             None if after.restored_at() > before.restored_at() => self.note_restore(update),
-            None => *self = Self { beginning: Beginning::Snapshot, ..Self::default() },
+            None => *self = Self { beginning: Beginning::Snapshot, ..Self::new(self.bytes_max) },
         }
         if self.kept.is_none() && update.is_current {
             self.begin(after, wall);
@@ -100,7 +112,7 @@ impl Recorder {
         for (row, _) in store.health_of_instances().filter(|it| it.1 != Health::Passing) {
             for seen in store.observe(&row.node, [row].into_iter()) {
                 kept.record(Observation { at: wall, ..seen }, Onset::Earlier);
-                kept.shrink_to(BYTES_MAX);
+                kept.shrink_to(self.bytes_max);
             }
         }
         self.kept = Some(kept);
@@ -121,7 +133,7 @@ impl Recorder {
         if let Some(key) = kept.record(seen, onset).filter(|_| leads) {
             self.log.write(&key, &kept.past.records[&key], wall);
         }
-        kept.shrink_to(BYTES_MAX);
+        kept.shrink_to(self.bytes_max);
     }
 
     /// Holds back the differences between the catalog and the backup that has replaced it.

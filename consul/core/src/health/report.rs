@@ -2,9 +2,10 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use uwasa_core::collections::Order as _;
 use uwasa_core::time::SECOND;
 
@@ -37,7 +38,7 @@ pub struct Question {
 /// The answer. Its times have the format of RFC 3339.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Report {
+pub struct Report<Outages = Vec<Outage>> {
     /// The server that has answered.
     pub server: String,
     /// The time of the answer.
@@ -53,7 +54,7 @@ pub struct Report {
     /// The instances, the worst first, if one service was asked for.
     pub instances: Vec<Instance>,
     /// The outages, the oldest first, if they were asked for.
-    pub outages: Vec<Outage>,
+    pub outages: Outages,
 }
 
 /// A service in a [`Report`].
@@ -125,6 +126,37 @@ struct Tally<'a> {
     incomplete_until: Option<u64>,
 }
 
+/// The outages of a report. Each is described only while it is written, because all descriptions together take many times the
+/// memory of the changes behind them.
+pub(crate) struct OutageList<'a> {
+    reporter: Reporter<'a>,
+    /// The oldest first.
+    recorded: Vec<RecordedOutage<'a>>,
+}
+
+struct RecordedOutage<'a> {
+    key: &'a Key,
+    record: &'a Record,
+    /// The positions of its changes in the record.
+    changes: Range<usize>,
+}
+
+impl Serialize for OutageList<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let reporter = &self.reporter;
+        let describe = |RecordedOutage { key, record, changes }: &RecordedOutage<'_>| {
+            let causes = Vec::from_iter(record.changes.range(changes.clone()));
+            let end = record.changes.get(changes.end).map(|change| change.at);
+            reporter.outage(record.names(key), &key[2], &causes, end)
+        };
+        let lacks_records = reporter.question.since.is_some()
+            && matches!(reporter.past.beginning, Beginning::Memory | Beginning::Behind);
+        let forgotten = lacks_records.then(|| reporter.forgotten_outages()).into_iter().flatten();
+        serializer.collect_seq(forgotten.chain(self.recorded.iter().map(describe)))
+    }
+}
+
+#[derive(Clone, Copy)]
 struct Reporter<'a> {
     past: &'a Past,
     store: &'a Store,
@@ -136,13 +168,13 @@ struct Reporter<'a> {
 
 impl Past {
     /// Answers a caller at a time since 1970, for the server of this name.
-    pub(crate) fn report(
-        &self,
-        store: &Store,
-        (question, caller): (&Question, &Authorizer),
+    pub(crate) fn report<'a>(
+        &'a self,
+        store: &'a Store,
+        (question, caller): (&'a Question, &'a Authorizer),
         server: &str,
         (now, timestamp): (u64, fn(Duration) -> String),
-    ) -> Report {
+    ) -> Report<OutageList<'a>> {
         let reporter = Reporter { past: self, store, question, caller, now, timestamp };
         Report {
             server: server.to_owned(),
@@ -159,7 +191,13 @@ impl Past {
             restored_at: self.restored_at.map(|at| reporter.time(at)),
             services: reporter.services(),
             instances: if question.service.is_empty() { Vec::new() } else { reporter.instances() },
-            outages: question.since.map(|it| reporter.outages(it)).unwrap_or_default(),
+            outages: OutageList {
+                reporter,
+                recorded: question
+                    .since
+                    .map(|it| reporter.recorded_outages(it))
+                    .unwrap_or_default(),
+            },
         }
     }
 }
@@ -292,30 +330,29 @@ impl<'a> Reporter<'a> {
         all
     }
 
-    fn outages(&self, span: u64) -> Vec<Outage> {
+    fn recorded_outages(&self, span: u64) -> Vec<RecordedOutage<'a>> {
         let is_out = |it: &Change| !it.condition.health.is_offered(self.question.only_passing);
-        let (since, mut all) = (self.now.saturating_sub(span), Vec::new());
+        let since = self.now.saturating_sub(span);
+        let mut all = Vec::new();
         for (key, record) in self.records() {
-            let mut changes = record.changes.iter().peekable();
-            while let Some(first) = changes.find(|it| is_out(it)) {
-                let mut causes = vec![first];
-                causes.extend(std::iter::from_fn(|| changes.next_if(|it| is_out(it))));
-                let (last, end) = (causes[causes.len() - 1], changes.peek().map(|it| it.at));
+            let changes = &record.changes;
+            let mut after = 0;
+            while let Some(start) = (after..changes.len()).find(|at| is_out(&changes[*at])) {
+                after = start + changes.range(start..).take_while(|it| is_out(it)).count();
+                let (first, last) = (&changes[start], &changes[after - 1]);
+                let end = changes.get(after).map(|it| it.at);
                 let is_startup = first.onset == Onset::Registration
                     && end.is_some_and(|end| end - first.at < STARTUP_MAX);
                 // An instance that was retired must not appear in every later report.
                 let lasts_until =
                     if last.condition.health == Health::Deregistered { last.at } else { self.now };
                 if !is_startup && end.unwrap_or(lasts_until) >= since {
-                    all.push((first.at, self.outage(record.names(key), &key[2], &causes, end)));
+                    all.push(RecordedOutage { key, record, changes: start..after });
                 }
             }
         }
-        if matches!(self.past.beginning, Beginning::Memory | Beginning::Behind) {
-            all.extend(self.forgotten_outages().map(|it| (0, it)));
-        }
-        all.order_by_key(|(at, _)| *at);
-        all.into_iter().map(|(_, outage)| outage).collect()
+        all.order_by_key(|it| it.record.changes[it.changes.start].at);
+        all
     }
 
     /// The outages that still last, although the server has no record of them.

@@ -4,16 +4,24 @@ use std::collections::BTreeMap;
 
 use uwasa_core::time::SECOND;
 
-use super::past::{BYTES_MAX, BoundedPast, CHANGES_MIN, Onset, key_of};
+use super::past::{BoundedPast, CHANGES_MIN, Onset, key_of};
 use super::recorder::RESTORE_GRACE;
 use super::*;
 use crate::acl::tests::caller;
 use crate::acl::{Authorizer, DefaultPolicy};
+use crate::cache_sizes::CacheSizes;
 use crate::entry::{self, Change, Check, Deregistration, Entry, Node, Registration};
+use crate::headroom::{Headroom, NoMemory, Process};
 use crate::mutant::Planted;
 use crate::store::history::Draw;
 use crate::store::restore::Step;
 use crate::store::{Snapshot, Store};
+
+impl Default for Recorder {
+    fn default() -> Self {
+        Self::new(CacheSizes::FULL.past)
+    }
+}
 
 /// A server whose wall clock shows the seconds since its start.
 #[derive(Default)]
@@ -27,6 +35,10 @@ struct Server {
     term: u64,
     is_behind: bool,
     was_cut_off: bool,
+}
+
+fn as_received(report: &impl serde::Serialize) -> Report {
+    serde_json::from_slice(&crate::json::write(report, false)).unwrap()
 }
 
 impl Server {
@@ -76,7 +88,8 @@ impl Server {
         self.recorder.advance(self.wall, false);
         let clock: (_, fn(std::time::Duration) -> String) =
             (self.wall, |it| it.as_secs().to_string());
-        self.recorder.past(self.wall).report(&self.store, (question, caller), "s1", clock)
+        let past = self.recorder.past(self.wall);
+        as_received(&past.report(&self.store, (question, caller), "s1", clock))
     }
 
     fn report(&mut self, service: &str) -> Report {
@@ -353,10 +366,13 @@ fn a_flapping_check_displaces_only_its_own_past() {
         record(&kept, "quiet").is_none() && kept.past.known_since > 1_000 && kept.bytes <= limit
     );
     let clock: (_, fn(_) -> _) = (2_000, |_| String::new());
-    let report =
-        kept.past.report(&server.store, (&question("web"), Authorizer::open()), "s1", clock);
+    let report = as_received(&kept.past.report(
+        &server.store,
+        (&question("web"), Authorizer::open()),
+        "s1",
+        clock,
+    ));
     assert_eq!(report.outages.iter().filter(|it| it.end.is_none()).count(), 100);
-    const { assert!(BYTES_MAX < 64 << 20) };
 }
 
 #[test]
@@ -386,4 +402,47 @@ fn the_last_change_of_each_instance_is_its_present_health() {
             );
         }
     }
+}
+
+#[test]
+fn a_server_with_little_memory_keeps_fewer_changes() {
+    let mut server = Server { recorder: Recorder::new(8 << 10), ..Server::default() };
+    server.publish();
+    for second in 0..100 {
+        let status = if second % 2 == 0 { "passing" } else { "critical" };
+        server.commit(second, instance("a", "web", status, &"x".repeat(200)));
+    }
+    let report = server.report("web");
+    assert!((8..40).contains(&report.outages.len()), "{}", report.outages.len());
+    assert!(report.services[0].incomplete_until.is_some());
+}
+
+#[test]
+fn a_report_of_many_outages_is_refused_while_it_is_written() {
+    struct NearlyFull;
+    impl Process for NearlyFull {
+        fn used(&self) -> u64 {
+            99 << 20
+        }
+        fn release_free_pages(&self) {}
+        fn drop_caches(&self) {}
+    }
+
+    // The long name makes each outage large.
+    let node = "n".repeat(20_000);
+    let mut server = Server::started();
+    let changes = ["critical", "passing"].map(|status| {
+        server.apply(instance(&node, "web", status, ""));
+        server.store.take_observations().unwrap().remove(0)
+    });
+    let mut kept = BoundedPast::default();
+    for seen in changes.iter().cycle().take(120) {
+        kept.record(seen.clone(), Onset::Transition);
+    }
+    let question = question("web");
+    let clock: (_, fn(_) -> _) = (0, |_| String::new());
+    let report = kept.past.report(&server.store, (&question, Authorizer::open()), "s1", clock);
+    let headroom = Headroom::new(100 << 20, 100 << 20, Box::new(NearlyFull));
+    assert_eq!(crate::json::write_within(&report, false, headroom), Err(NoMemory));
+    assert_eq!(as_received(&report).outages.len(), 60);
 }

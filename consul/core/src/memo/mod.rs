@@ -15,12 +15,12 @@ use uwasa_core::collections::Order as _;
 use uwasa_core::time::{Instant, SECOND};
 
 use crate::acl::{Audit, Authorizer};
+use crate::cache_sizes::CacheSizes;
 use crate::store::Version;
 pub(crate) use instances::{OnNode, refresh};
 
-const BYTES_MAX: usize = 48 << 20;
 /// The size to report for a value that only the callers who already wait for it may get.
-pub(crate) const NOT_KEPT: usize = BYTES_MAX + 1;
+pub(crate) const NOT_KEPT: usize = CacheSizes::FULL.responses + 1;
 /// The least that an entry counts, which also bounds their number.
 const ENTRY_BYTES: usize = 4 << 10;
 /// Versions of one result. Readers of several may be queued at once.
@@ -29,8 +29,16 @@ const VERSIONS_MAX: usize = 3;
 const SWEEP_INTERVAL: u64 = 300 * SECOND;
 
 /// The shared results of one agent.
-#[derive(Default)]
-pub struct Memo(Mutex<State>);
+pub struct Memo {
+    state: Mutex<State>,
+    bytes_max: usize,
+}
+
+impl Default for Memo {
+    fn default() -> Self {
+        Self::new(CacheSizes::FULL.responses)
+    }
+}
 
 #[derive(Default)]
 struct State {
@@ -90,8 +98,17 @@ pub(crate) fn trimmed(bytes: Bytes) -> Bytes {
 }
 
 impl Memo {
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        Self { state: Mutex::default(), bytes_max }
+    }
+
+    /// The size of the largest snapshot or table. Each caller would compute a value again that the memo cannot keep.
+    pub(crate) const fn value_bytes_max(&self) -> usize {
+        self.bytes_max / 3 * 2
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The value of a key. One caller computes it and its size, perhaps from another version; concurrent ones wait for that.
@@ -148,9 +165,16 @@ impl Memo {
             value
         });
         if let Some(bytes) = size {
-            self.lock().account(key, bytes, &mut dropped);
+            self.lock().account(key, bytes, self.bytes_max, &mut dropped);
         }
         Arc::clone(value)
+    }
+
+    /// Frees all values, because the process is short of memory.
+    pub fn clear(&self) {
+        // Entries are freed outside the lock.
+        let mut dropped = Vec::new();
+        self.lock().remove(&|_| true, &mut dropped);
     }
 
     /// Frees what has not been used for some minutes. The driver calls it now and then.
@@ -199,7 +223,7 @@ impl State {
             .find_map(|it| Some((it.version.clone(), Arc::clone(it.cell.get()?))))
     }
 
-    fn account(&mut self, key: &Key, bytes: usize, dropped: &mut Vec<Entry>) {
+    fn account(&mut self, key: &Key, bytes: usize, bytes_max: usize, dropped: &mut Vec<Entry>) {
         let Some(entry) = self.find(key).filter(|it| it.bytes == 0) else { return };
         entry.bytes = bytes;
         let own = entry.used;
@@ -211,9 +235,9 @@ impl State {
                     .inspect(|it| self.bytes -= it.bytes),
             );
         }
-        if bytes > BYTES_MAX {
+        if bytes > bytes_max {
             self.remove(&|(_, used)| used == own, dropped);
-        } else if self.bytes > BYTES_MAX {
+        } else if self.bytes > bytes_max {
             let all = self.entries.values().flat_map(|versions| versions.iter().enumerate());
             let mut ranks: Vec<_> = all.map(|(at, it)| ((at == 0, it.used), it.bytes)).collect();
             ranks.order();
@@ -221,7 +245,7 @@ impl State {
             let mut left = self.bytes;
             let last = ranks.into_iter().find_map(|(rank, size)| {
                 left -= size;
-                (left <= bytes.max(BYTES_MAX / 8 * 7)).then_some(rank)
+                (left <= bytes.max(bytes_max / 8 * 7)).then_some(rank)
             });
             self.remove(&|rank| Some(rank) <= last, dropped);
         }

@@ -4,6 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::*;
 use crate::store::Store;
 
+const BYTES_MAX: usize = CacheSizes::FULL.responses;
+
 fn key(store: &Store, number: u8) -> Key {
     Key::new("test", store.version(&[])).and(&[number])
 }
@@ -43,4 +45,16 @@ fn memory_is_bounded_and_what_is_used_stays() {
         assert!(left.contains(&memo.lock().entries.len()));
     }
     assert_eq!(memo.lock().bytes, 0);
+}
+
+#[test]
+fn a_small_memo_keeps_less_and_pressure_empties_it() {
+    let (memo, store) = (Memo::new(4 << 20), Store::default());
+    for number in 0..20 {
+        memo.get(&key(&store, number), |_| ((), 1 << 20));
+    }
+    assert_eq!(memo.lock().entries.len(), 3);
+    memo.clear();
+    assert_eq!(memo.lock().bytes, 0);
+    assert!(memo.peek::<()>(&key(&store, 19)).is_none());
 }

@@ -5,12 +5,12 @@ use bytes::{BufMut as _, Bytes};
 use super::{Message, RpcResponse};
 use crate::api::{self, Body};
 use crate::entry::{self, EncodingError};
-use crate::headroom::UNCHECKED_BYTES;
+use crate::headroom::UNCHECKED_MIN;
 
 /// MessagePack's marker of bytes with a 32-bit length.
 const BIN32: u8 = 0xc6;
-/// A JSON body begins within so many bytes of its reply. Only the names of fields and variants precede it.
-const HEAD_BYTES_MAX: usize = 64;
+/// A body begins within so many bytes of its reply. Only names and a few numbers precede it.
+const HEAD_BYTES_MAX: usize = 160;
 
 impl RpcResponse {
     /// Its body, if that grows with the state.
@@ -44,21 +44,29 @@ impl RpcResponse {
         Self::Api(error.into().into())
     }
 
-    /// Decodes a reply. A large JSON body stays in `payload`, because there may be no memory for a copy.
+    /// Decodes a reply. A large body stays in `payload`, because there may be no memory for a copy.
     pub(super) fn decode(payload: &Bytes) -> Result<Self, EncodingError> {
-        let shared = (payload.len() > UNCHECKED_BYTES).then(|| Self::decode_around_body(payload));
-        shared.flatten().map_or_else(|| entry::decode(payload), Ok)
+        if payload.len() > UNCHECKED_MIN {
+            // A number before the body may have the byte of the marker too.
+            let mut markers = (0..HEAD_BYTES_MAX).filter(|at| payload[*at] == BIN32);
+            if let Some(response) = markers.find_map(|at| Self::decode_around_body(payload, at)) {
+                return Ok(response);
+            }
+        }
+        entry::decode(payload)
     }
 
-    fn decode_around_body(payload: &Bytes) -> Option<Self> {
-        let at = payload.iter().take(HEAD_BYTES_MAX).position(|byte| *byte == BIN32)?;
+    /// `None`: the marker at this position is not that of the body.
+    fn decode_around_body(payload: &Bytes, at: usize) -> Option<Self> {
         let (length, rest) = payload[at + 1..].split_first_chunk()?;
         let (body, tail) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
-        let without_body = [&payload[..=at], &[0; 4], tail].concat();
-        let Self::Api(reply) = entry::decode(&without_body).ok()? else { return None };
-        let result = Ok(Body::Json(payload.slice_ref(body)));
-        (reply.result == Ok(Body::Json(Bytes::new())))
-            .then_some(Self::Api(api::Reply { result, ..reply }))
+        if tail.len() > body.len() {
+            return None;
+        }
+        let with_placeholder = [&payload[..=at], &1_u32.to_be_bytes(), b"?", tail].concat();
+        let mut response: Self = entry::decode(&with_placeholder).ok()?;
+        *response.body_mut().filter(|it| **it == b"?"[..])? = payload.slice_ref(body);
+        Some(response)
     }
 
     /// The frame of [`Message::Reply`]: what precedes the body, the body, and what follows it.
@@ -95,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_large_body_is_not_copied_out_of_its_frame() {
-        let (body, mut payload) = (Body::Json(vec![BIN32; UNCHECKED_BYTES].into()), Vec::new());
+        let (body, mut payload) = (Body::Json(vec![BIN32; UNCHECKED_MIN].into()), Vec::new());
         let read = Some((u64::from(BIN32), api::QueryMeta::LEADER));
         let reply = api::Reply { result: Ok(body), read, is_filtered: true };
         entry::encode(&RpcResponse::Api(reply.clone()), &mut payload);
@@ -103,6 +111,23 @@ mod tests {
         let mut decoded = RpcResponse::decode(&payload).unwrap();
         assert!(payload.as_ptr_range().contains(&decoded.body_mut().unwrap().as_ptr()));
         assert!(decoded.into_reply() == Some(reply));
+    }
+
+    #[test]
+    fn a_large_snapshot_is_not_copied_although_a_number_before_it_looks_like_its_marker() {
+        let patches = Bytes::from(vec![BIN32; 2 * UNCHECKED_MIN]);
+        let source = u64::from_be_bytes([BIN32, 0, 0x1f, 0, 0, BIN32, 0, 0]);
+        let empty = (crate::store::Store::default(), api::QueryMeta::LEADER);
+        let mut reply = api::DeltaReply::whole(source, empty, Vec::new(), None);
+        reply.patches = patches.clone();
+        reply.checksum = Some(7);
+        let mut payload = Vec::new();
+        entry::encode(&RpcResponse::Delta(Box::new(reply)), &mut payload);
+        let payload = Bytes::from(payload);
+        let Ok(RpcResponse::Delta(decoded)) = RpcResponse::decode(&payload) else { panic!() };
+        assert!(payload.as_ptr_range().contains(&decoded.patches.as_ptr()));
+        assert!(decoded.patches == patches);
+        assert_eq!((decoded.source, decoded.checksum), (source, Some(7)));
     }
 
     #[test]

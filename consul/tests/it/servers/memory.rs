@@ -95,3 +95,51 @@ fn the_allocator_does_not_keep_the_memory_of_a_state_that_a_restore_has_replaced
     run(server, &["snapshot", "restore", "backup"]);
     wait_for("half of the values are released", || (mebibytes() + 23 < full).then_some(()));
 }
+
+#[test]
+fn a_client_sizes_its_caches_and_its_responses_by_its_own_limit() {
+    let mut cluster = Cluster::prepared(1, 1);
+    let client = &mut cluster.agents[1];
+    client.config["telemetry"] = json!({"prometheus_retention_time": "1m"});
+    // The stack of each thread counts toward this limit, so the number of threads must not depend on the machine.
+    let limited = "ulimit -d 458752 && TOKIO_WORKER_THREADS=2 exec \"$@\"";
+    client.prefix = ["sh", "-c", limited, "sh"].map(str::to_owned).into();
+    cluster.start();
+    cluster.settled();
+    let page =
+        cluster.agents[1].send("GET", "/v1/agent/metrics?format=prometheus", &json!(null)).text();
+    let mebibytes = |name: &str| {
+        let value = page.lines().find_map(|line| line.strip_prefix(name)).expect(name);
+        value.trim().parse::<u64>().unwrap() >> 20
+    };
+    assert_eq!(
+        (mebibytes("consul_cache_limit_bytes"), mebibytes("consul_responses_budget_bytes")),
+        (110, 56)
+    );
+}
+
+#[test]
+fn scrapes_at_once_take_turns_and_do_not_each_hold_a_thread() {
+    let mut cluster = Cluster::prepared(1, 0);
+    cluster.agents[0].config["telemetry"] = json!({"prometheus_retention_time": "1m"});
+    cluster.start();
+    cluster.settled();
+    let server = &cluster.agents[0];
+    server.put("/v1/catalog/register", &json!({"Node": "n", "Address": "192.0.2.1"}));
+    for first in (0..1_000).step_by(125) {
+        let set = |number| json!({"Service": {"Verb": "set", "Node": "n", "Service": {"ID": format!("s{number}"), "Service": format!("s{number}")}}});
+        assert_eq!(server.put("/v1/txn", &(first..first + 125).map(set).collect()).status, 200);
+    }
+    let threads = || std::fs::read_dir(format!("/proc/{}/task", server.id())).unwrap().count();
+    let before = threads();
+    std::thread::scope(|scope| {
+        for _ in 0..40 {
+            scope.spawn(|| {
+                let page = server.send("GET", "/v1/agent/metrics?format=prometheus", &json!(null));
+                assert!(page.text().contains("{service=\"s999\",status=\"passing\"} 1\n"));
+            });
+        }
+    });
+    // Tokio keeps an idle thread for ten seconds.
+    assert!(threads() < before + 10, "{before} threads have become {}", threads());
+}

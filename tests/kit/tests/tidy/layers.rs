@@ -17,7 +17,7 @@ const ORDERS: [(&str, &str); 6] = [
     ),
     (
         "uwasa_consul_core",
-        "invariant mutant unpack fields footprint headroom proxy json syntax acl action filter jwt entry doctor store health login memo query raft replica storage \
+        "invariant mutant unpack fields footprint cache_sizes headroom proxy json syntax acl action filter jwt entry doctor store health login memo query raft replica storage \
          local api egress http request_log lock dns rpc server auto_encrypt agent",
     ),
     (

@@ -61,7 +61,7 @@ impl Agent {
 
     /// Current values, by the name of their metric.
     #[must_use]
-    pub fn gauges(&self) -> [(&'static str, u64); 4] {
+    pub fn gauges(&self) -> [(&'static str, u64); 5] {
         let blocking = self
             .requests
             .tasks
@@ -77,6 +77,7 @@ impl Agent {
             ("rpc.queries_blocking", blocking.count()),
             ("cache.entries_count", views),
             ("cache.bytes", bytes),
+            ("cache.limit_bytes", self.shared.settings.caches.views),
             links,
         ]
         .map(|(name, value)| (name, value as u64))

@@ -179,6 +179,7 @@ impl Agent {
             Input::Claim(payload) => self.connections().on_claim(&payload),
             Input::HostFacts(facts) => self.shared.note_host_facts(*facts),
             Input::Examined(staleness) => Trier(self.requests()).begin(staleness),
+            Input::MemoryPressure => self.requests().with_views(|views, cx| views.drop_unused(cx)),
             Input::Leave => self.membership().begin_leave(),
             Input::GossipLeft => self.membership().on_gossip_left(),
             Input::Server(output) => self.on_server_output(output),

@@ -15,9 +15,6 @@ use crate::rpc::RpcResponse;
 use crate::store::delta::{Subject, checksum};
 use crate::store::{Scope, Store, Topic};
 
-/// The largest snapshot or delta. Reads of a larger subject go to the servers.
-const BYTES_MAX: usize = 32 << 20;
-
 /// A reply to a subscriber whose delta is still to be computed.
 #[derive(Clone)]
 pub(in crate::agent) struct Feed {
@@ -44,6 +41,11 @@ struct Encoded {
 }
 
 impl Feed {
+    /// The largest snapshot or delta. Reads of a larger subject go to the servers.
+    fn bytes_max(&self) -> usize {
+        self.memo.value_bytes_max()
+    }
+
     pub(super) fn origin(&self) -> Option<(ViewState, Authorizer)> {
         self.extract.is_none().then_some(())?;
         let caller = Authorizer { audit: None, ..self.caller.clone()? };
@@ -86,12 +88,13 @@ impl Feed {
             return Encoded::default();
         }
         self.memo.get_as(&self.key(since, viewer), viewer, |viewer| {
-            let Some(delta) = self.store.delta_within(&self.subject, since, viewer, BYTES_MAX)
+            let Some(delta) =
+                self.store.delta_within(&self.subject, since, viewer, self.bytes_max())
             else {
                 return (Encoded { is_too_large: true, ..Encoded::default() }, 0);
             };
             let patches = delta.encode();
-            let is_too_large = patches.len() > BYTES_MAX;
+            let is_too_large = patches.len() > self.bytes_max();
             let patches = if is_too_large { Bytes::new() } else { trimmed(patches) };
             let (bytes, checksum) = (patches.len(), checksum(&patches));
             (
@@ -178,7 +181,7 @@ impl Feed {
         let ((call, datacenter), viewer) = (self.extract.as_ref()?, self.viewer()?);
         let found = self.memo.get_as(&self.extract_key(viewer)?, viewer, |viewer| {
             let found = collect(&self.store, call, viewer, datacenter)
-                .filter(|it| it.rows.len() <= BYTES_MAX);
+                .filter(|it| it.rows.len() <= self.bytes_max());
             let bytes = found.as_ref().map_or(0, |it| it.rows.len());
             (found, bytes)
         });
@@ -203,7 +206,11 @@ impl Feed {
             let whole = snapshot.as_ref().unwrap_or(&delta);
             if delta.is_too_large || whole.is_too_large {
                 return RpcResponse::Api(
-                    api::Error::TooLarge(format!("a view holds at most {BYTES_MAX} bytes")).into(),
+                    api::Error::TooLarge(format!(
+                        "a view holds at most {} bytes",
+                        self.bytes_max()
+                    ))
+                    .into(),
                 );
             }
             self.reply.is_filtered = whole.is_filtered;

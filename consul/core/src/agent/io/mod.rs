@@ -29,6 +29,7 @@ pub(super) use viewed::{CacheStatus, Proof, Viewed};
 pub use viewed::{SharedSnapshot, ViewState};
 
 use crate::api::RequestContext;
+use crate::cache_sizes::CacheSizes;
 use crate::doctor::HostFacts;
 use crate::entry::Coordinate;
 use crate::mutant::Planted;
@@ -66,6 +67,8 @@ pub struct Settings {
     pub server_port: u16,
     /// The memory of the process, in bytes. A leader refuses data and backups that would not fit.
     pub memory: u64,
+    /// How much of that memory the caches may take.
+    pub caches: CacheSizes,
     /// The largest HTTP body that a forwarded request may have been parsed from.
     pub body_max: usize,
     /// The time since 1970 at the time zero of the agent, until [`Agent::set_wall_clock`](crate::agent::Agent::set_wall_clock) corrects it. A single
@@ -110,6 +113,7 @@ impl Settings {
             server: None,
             server_port: 8300,
             memory: u64::MAX,
+            caches: CacheSizes::FULL,
             body_max: usize::MAX,
             epoch: Duration::ZERO,
             timestamp: |time| time.as_secs().to_string(),
@@ -189,6 +193,8 @@ pub enum Input {
     HostFacts(Box<HostFacts>),
     /// `consul doctor` asks: the agent tries its work, and puts the results into its report. The value says how stale its DNS answers may be.
     Examined(crate::rpc::Staleness),
+    /// The process is short of memory, so the agent drops the views that nobody reads.
+    MemoryPressure,
 }
 
 /// An effect for the driver to carry out. The order of outputs matters.

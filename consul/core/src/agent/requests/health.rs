@@ -10,10 +10,13 @@ use crate::server::View;
 /// A follower that has not been confirmed for this long may be applying old entries.
 const CURRENT_FOR: u64 = SECOND;
 
-#[derive(Default)]
 pub(in crate::agent) struct HealthHistory(Recorder);
 
 impl HealthHistory {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self(Recorder::new(bytes_max))
+    }
+
     /// Records what has happened between the former view and the present one.
     pub(in crate::agent) fn on_view(&mut self, before: &View, shared: &Shared) {
         let view = &*shared.view;

@@ -70,8 +70,8 @@ impl RequestState {
             confirmations: Confirmations::default(),
             coordinates: Reports::new(),
             recent: Recent::new(),
-            health: HealthHistory::default(),
-            memo: Arc::default(),
+            health: HealthHistory::new(shared.settings.caches.past),
+            memo: Arc::new(Memo::new(shared.settings.caches.responses)),
         }
     }
 }

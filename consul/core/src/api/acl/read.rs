@@ -13,6 +13,7 @@ use crate::acl::{
 };
 use crate::api::{Body, Error, Format};
 use crate::entry;
+use crate::json::Lazy;
 use crate::store::{AclRow, Acls, Store};
 
 /// How a policy or role is named.
@@ -97,19 +98,16 @@ impl AclRead {
                         && method.as_ref().is_none_or(|name| row.object.is_from(name))
                 };
                 let rows = acls.all_tokens().filter(is_valid).filter(is_linked);
-                format.json(
-                    &rows
-                        .map(|row| TokenShape::new(acls, row, Secrecy::Omitted))
-                        .collect::<Vec<_>>(),
-                )
+                let rows = Vec::from_iter(rows);
+                let shapes = || rows.iter().map(|row| TokenShape::new(acls, row, Secrecy::Omitted));
+                format.large_json(&Lazy(shapes))?
             }
             Self::Policy(reference) => {
                 let row = find_policy(acls, reference);
                 format.json(&PolicyShape::new(row.ok_or(Denied::UnknownToken)?, false))
             }
-            Self::Policies => format.json(
-                &acls.policies.all().map(|row| PolicyShape::new(row, true)).collect::<Vec<_>>(),
-            ),
+            Self::Policies => format
+                .large_json(&Lazy(|| acls.policies.all().map(|row| PolicyShape::new(row, true))))?,
             Self::Role(reference) => {
                 let row = match reference {
                     Reference::Id(id) => acls.roles.get(*id),
@@ -121,7 +119,8 @@ impl AclRead {
                 let rows = acls.roles.all();
                 let rows = rows
                     .filter(|row| policy.is_none_or(|id| row.object.grants.policies.contains(&id)));
-                format.json(&rows.map(|row| RoleShape::new(acls, row)).collect::<Vec<_>>())
+                let rows = Vec::from_iter(rows);
+                format.large_json(&Lazy(|| rows.iter().map(|row| RoleShape::new(acls, row))))?
             }
             Self::Explain { accessor, resource, access, name } => {
                 let other = accessor.map(token).transpose()?.map(|row| &row.object);

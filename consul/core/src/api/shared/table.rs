@@ -21,8 +21,6 @@ use crate::store::{CheckRow, NodeRow, ServiceRow, Store, Topic, Version};
 
 /// Up to so many instances, a table is not worth its memory. The histories of tests have few.
 const FEW: usize = if cfg!(test) { 1 } else { 64 };
-/// The largest table. It is below the bound on repeated bytes, so no selection from a table exceeds that.
-const BYTES_MAX: usize = 32 << 20;
 /// What a row takes beside its texts, which it holds twice.
 const ROW_BYTES: usize = 2 << 10;
 
@@ -98,7 +96,8 @@ impl<'a> Listing<'a> {
 
     /// `None`: the service has no table.
     pub(super) fn answer(&self, memo: &Memo, query: &Key, caller: &Authorizer) -> Option<Found> {
-        let table = memo.get(&self.table_key(), |former| self.table(former));
+        let table =
+            memo.get(&self.table_key(), |former| self.table(former, memo.value_bytes_max()));
         let Table::Rows(rows) = &*table else { return None };
         let (positions, is_filtered) = memo.get_as(&selection_key(query), caller, |caller| {
             (self.select(rows, caller), 2 * rows.len())
@@ -122,7 +121,8 @@ impl<'a> Listing<'a> {
         memo.peek::<Bytes>(&self.body_key(&positions)).map(|body| body.len())
     }
 
-    fn table(&self, former: Option<(&Version, &Table)>) -> (Table, usize) {
+    /// `bytes_max` is below the bound on repeated bytes, so no selection from a table exceeds that bound.
+    fn table(&self, former: Option<(&Version, &Table)>, bytes_max: usize) -> (Table, usize) {
         let (store, name) = (self.store, &*self.name);
         let former = match former {
             Some((_, &Table::TooLarge(count)))
@@ -139,11 +139,11 @@ impl<'a> Listing<'a> {
             instances.iter().try_for_each(|instance| {
                 let row = self.row(node, instance, &mut repeats)?;
                 added += row.bytes();
-                (added <= BYTES_MAX).then(|| rows.push(Arc::new(row)))
+                (added <= bytes_max).then(|| rows.push(Arc::new(row)))
             })
         });
         let bytes = rows.iter().flatten().map(|row| row.bytes()).sum();
-        match rows.filter(|_| bytes <= BYTES_MAX) {
+        match rows.filter(|_| bytes <= bytes_max) {
             Some(rows) => (Table::Rows(rows), bytes),
             None => (Table::TooLarge(store.services().count(name, usize::MAX)), 0),
         }

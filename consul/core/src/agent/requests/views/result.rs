@@ -13,6 +13,7 @@ use super::{Context, Exit, TICK, Views};
 use crate::acl::{Authorizer, RulesId, Secret};
 use crate::agent::io::{ClusterError, Proof, Response};
 use crate::api::{DeltaReply, Error, Impact, Reply};
+use crate::headroom::NoMemory;
 use crate::rpc::RpcResponse;
 use crate::server::Failed;
 use crate::store::{Store, Subject, Watched};
@@ -49,6 +50,10 @@ impl Views {
             ) => self.give_up(key, fetch.is_followed, cx),
             Ok(RpcResponse::Api(Reply { result: Err(Error::Busy(text)), .. })) => {
                 self.on_busy(key, &fetch, &text, cx)
+            }
+            // Or the same large snapshot would be sent again every second.
+            Ok(RpcResponse::Api(Reply { result: Err(error), .. })) if error == NoMemory.into() => {
+                self.give_up(key, fetch.is_followed, cx)
             }
             Ok(RpcResponse::Api(Reply { result: Err(Error::Failed(_)), .. })) => {
                 self.on_failure(key, &fetch, false, cx)

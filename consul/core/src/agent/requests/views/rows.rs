@@ -52,13 +52,16 @@ impl Rows {
         self.store.is_newer(self.index, known)
     }
 
-    /// The rows after a reply, and what has changed. `None`: it does not fit `base`, or has no rows of this shape.
+    /// The rows after a reply, and what has changed. `None`: it does not fit `base`, has no rows of this shape, or is too large.
     pub(super) fn after(
         base: Option<&Self>,
         shape: &Shape,
         reply: &DeltaReply,
         settings: &Settings,
     ) -> Option<(Self, Vec<Watched>)> {
+        if reply.patches.len() > settings.caches.encoded_view() {
+            return None;
+        }
         let mut store = match (shape, &reply.extract) {
             _ if reply.whole.is_some() => {
                 let mut store = Store::clone(reply.whole.as_ref()?);

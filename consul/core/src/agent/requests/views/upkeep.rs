@@ -1,5 +1,6 @@
 //! The timers, lifetimes and limits of views.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use uwasa_core::collections::Order as _;
@@ -22,9 +23,11 @@ const UNKNOWN_MAX: u64 = 300 * SECOND;
 const RECHECK_MIN: u64 = 120 * SECOND;
 /// The pause before rows are asked for again that the servers do not serve.
 const REFUSAL_PAUSE: u64 = 60 * SECOND;
-/// The estimated memory of all views, and of one without its rows: its key, its follower, its fetch and an empty store.
-const BYTES_MAX: usize = 192 << 20;
+/// The estimated memory of a view without its rows: its key, its follower, its fetch and an empty store.
 const VIEW_BYTES: usize = 8 << 10;
+/// Under memory pressure, the views that are kept for an outage may still take this fraction of the size for all views. So one
+/// oversized read does not cost a host the DNS answers that it would need without servers.
+const KEPT_DIVISOR: usize = 4;
 
 impl View {
     fn is_known(&self) -> bool {
@@ -159,11 +162,12 @@ impl Views {
 
     /// Closes views, those without readers and with the oldest use first. An eighth goes at once, so that the scan is rare.
     pub(super) fn enforce_limits(&mut self, cx: &Context<'_>) {
-        if self.all.len() <= VIEWS_MAX && self.bytes <= BYTES_MAX {
+        let bytes_max = cx.settings.caches.views;
+        if self.all.len() <= VIEWS_MAX && self.bytes <= bytes_max {
             return;
         }
         let is_huge =
-            |view: &View| view.rows.as_ref().is_some_and(|it| it.bytes > BYTES_MAX / 8 * 7);
+            |view: &View| view.rows.as_ref().is_some_and(|it| it.bytes > bytes_max / 8 * 7);
         // Neither one huge view nor a flood of names that do not exist may displace the others.
         let rank =
             |view: &View| (!is_huge(view), view.has_readers(), view.is_known(), view.used_at);
@@ -171,12 +175,31 @@ impl Views {
             self.all.iter().map(|(key, view)| (rank(view), Arc::clone(key))).collect();
         keys.order();
         for ((fits, has_readers, ..), key) in keys {
-            if self.all.len() <= VIEWS_MAX / 8 * 7 && self.bytes <= BYTES_MAX / 8 * 7 {
+            if self.all.len() <= VIEWS_MAX / 8 * 7 && self.bytes <= bytes_max / 8 * 7 {
                 return;
             }
             if has_readers || !fits {
                 // Or each of its reads would fetch a snapshot.
                 self.give_up(&key, true, cx);
+            } else {
+                self.close(&key, cx);
+            }
+        }
+    }
+
+    /// Closes the views without readers, apart from the most recently used of those that are kept for an outage.
+    pub(in crate::agent) fn drop_unused(&mut self, cx: &Context<'_>) {
+        let mut unused = Vec::new();
+        for (key, view) in self.all.iter().filter(|(_, view)| !view.has_readers()) {
+            let bytes = VIEW_BYTES + view.rows.as_ref().map_or(0, |rows| rows.bytes);
+            let is_for_outage = view.is_cached && view.is_known();
+            unused.push((Reverse(view.used_at), is_for_outage, bytes, Arc::clone(key)));
+        }
+        unused.order();
+        let mut room = cx.settings.caches.views / KEPT_DIVISOR;
+        for (_, is_for_outage, bytes, key) in unused {
+            if is_for_outage && bytes <= room {
+                room -= bytes;
             } else {
                 self.close(&key, cx);
             }

@@ -1,8 +1,10 @@
 //! What this process may take of the machine. A container sees the memory of its host, and is killed for taking more than
 //! its own.
 
+pub mod cgroup;
+
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// Memory that this process can still get, and what ends it there.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,76 +70,20 @@ fn address_space(proc: &Path) -> Option<Memory> {
     Some(Memory { bytes: most.saturating_sub(taken), limit: ULIMIT.into() })
 }
 
-/// Names of a controller's files: limits, what is taken, and of that the cache which gives way.
-struct Files {
-    limits: &'static [&'static str],
-    taken: &'static str,
-    cache: &'static str,
-}
-
-const VERSION_1: Files = Files {
-    limits: &["memory.limit_in_bytes"],
-    taken: "memory.usage_in_bytes",
-    cache: "total_inactive_file ",
-};
-const VERSION_2: Files = Files {
-    limits: &["memory.max", "memory.high"],
-    taken: "memory.current",
-    cache: "inactive_file ",
-};
-
-/// The limits of the own control group and of all above it.
+/// What the control groups of this process leave it.
 fn groups(root: &Path) -> Vec<Memory> {
-    let read =
-        |file: &str| fs::read_to_string(root.join("proc/self").join(file)).unwrap_or_default();
-    let (own, mounts) = (read("cgroup"), read("mountinfo"));
-    let mut found = Vec::new();
-    for line in own.lines() {
-        let mut parts = line.splitn(3, ':').skip(1);
-        let (Some(controllers), Some(group)) = (parts.next(), parts.next()) else { continue };
-        let (kind, files) = match controllers {
-            "" => ("cgroup2", &VERSION_2),
-            list if list.split(',').any(|it| it == "memory") => ("cgroup", &VERSION_1),
-            _ => continue,
-        };
-        let mounted = mounts.lines().find_map(|line| mount(line, kind));
-        let Some((top, point)) = mounted else { continue };
-        // A container may see only its own part of the tree, under the name that the host has for it.
-        let inside = Path::new(group).strip_prefix(top).unwrap_or(Path::new(""));
-        let point = root.join(point.trim_start_matches('/'));
-        let folders = inside.ancestors().map(|folder| point.join(folder));
-        found.extend(folders.flat_map(|folder| limits(root, &folder, files)));
-    }
-    found
-}
-
-/// Which part of the tree a mount shows, and where, if it is one of the control groups that matter here.
-fn mount<'a>(line: &'a str, kind: &str) -> Option<(&'a str, &'a str)> {
-    let (place, about) = line.split_once(" - ")?;
-    let mut about = about.split(' ');
-    let right = about.next() == Some(kind)
-        && (kind == "cgroup2" || about.nth(1)?.split(',').any(|option| option == "memory"));
-    let mut place = place.split(' ').skip(3);
-    right.then_some((place.next()?, place.next()?))
-}
-
-fn limits(root: &Path, folder: &Path, files: &Files) -> Vec<Memory> {
-    let taken = field(&folder.join(files.taken), "").unwrap_or(0);
-    let cache = field(&folder.join("memory.stat"), files.cache).unwrap_or(0);
-    let taken = taken.saturating_sub(cache);
-    let limit = |name: &&str| {
-        let file = folder.join(name);
-        // `max`, which is no number, stands for no limit.
-        let bytes = field(&file, "")?.saturating_sub(taken);
-        let shown = PathBuf::from("/").join(file.strip_prefix(root).unwrap_or(&file));
-        Some(Memory { bytes, limit: format!("the limit in {}", shown.display()) })
+    let left = |limit: cgroup::Limit| Memory {
+        bytes: limit.bytes.saturating_sub(limit.taken),
+        limit: format!("the limit in {}", limit.file.display()),
     };
-    files.limits.iter().filter_map(limit).collect()
+    cgroup::limits_below(root).into_iter().map(left).collect()
 }
 
 #[cfg(test)]
 #[cfg(unix)]
 mod tests {
+    use std::path::PathBuf;
+
     use super::*;
 
     const GIB: u64 = 1 << 30;
@@ -198,6 +144,21 @@ mod tests {
         system.file("sys/fs/cgroup/pod/memory.current", &format!("{}\n", 5 * GIB));
         system.file("sys/fs/cgroup/pod/memory.stat", &format!("anon 1\ninactive_file {GIB}\n"));
         assert_eq!(system.memory(), (4 * GIB, "the limit in /sys/fs/cgroup/pod/memory.max".into()));
+    }
+
+    #[test]
+    fn only_memory_high_throttles_and_the_mount_of_another_group_is_passed_over() {
+        let system = System::new("high");
+        system.file("proc/self/cgroup", "0::/pod/box\n");
+        let mounts = "29 23 0:26 /other /mnt/other rw - cgroup2 cgroup2 rw\n\
+                      30 23 0:26 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n";
+        system.file("proc/self/mountinfo", mounts);
+        system.file("mnt/other/memory.max", "100\n");
+        system.file("sys/fs/cgroup/pod/box/memory.high", "300\n");
+        system.file("sys/fs/cgroup/pod/memory.max", "500\n");
+        let found =
+            cgroup::limits_below(&system.0).into_iter().map(|it| (it.bytes, it.only_throttles));
+        assert_eq!(Vec::from_iter(found), [(300, true), (500, false)]);
     }
 
     #[test]
