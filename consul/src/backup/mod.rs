@@ -3,7 +3,6 @@
 pub(crate) mod archive;
 mod consul;
 mod gzip;
-pub(crate) mod memory;
 mod restore;
 mod save;
 mod transfer;

@@ -5,6 +5,7 @@ mod definitions;
 mod error;
 mod file_changes;
 mod join;
+mod memory;
 mod pid_file;
 mod reload;
 mod rpc_handler;
@@ -25,7 +26,6 @@ use uwasa_agent::descriptors;
 use uwasa_agent::file::{ReadError, read_bytes, write_atomically};
 use uwasa_agent::go::errors::os_text;
 use uwasa_consul_core::agent::{ClusterError, Settings, outcome};
-use uwasa_consul_core::cache_sizes::CacheSizes;
 use uwasa_consul_core::entry::Peer;
 use uwasa_consul_core::http::RequestContext;
 use uwasa_consul_core::rpc::{Credential, RpcRequest};
@@ -44,7 +44,7 @@ use crate::logging::{self, LogQueue, Output};
 use crate::storage::{DataDirLock, Directory, takeover};
 use crate::tls::{self, Tls};
 use crate::watch::definition::{self, WatchDefinition};
-use crate::{backup, clock, connections, console, dns, exec, http, rng, rpc};
+use crate::{clock, connections, console, dns, exec, http, rng, rpc};
 use error::DaemonError;
 use file_changes::FileChanges;
 use pid_file::PidFile;
@@ -74,6 +74,7 @@ pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) 
         Ok(lock) => std::mem::forget(lock),
         Err(error) => return console::fail(&format!("==> {error}")),
     }
+    memory::tune_allocator();
     let output = match logging::start(&config) {
         Ok(output) => output,
         Err(error) => return console::fail(&format!("==> {error}")),
@@ -347,11 +348,8 @@ fn settings(config: &Config, identity: &NodeIdentity, tokens: &Tokens) -> Settin
     settings.wan_address = config.addresses.advertise_wan;
     settings.hold = config.raft.rpc_hold_timeout;
     settings.server_port = config.ports.server;
-    // A client may share its configuration file with the servers, whose limit says nothing about its own host.
-    settings.memory =
-        backup::memory::limit(if config.server { config.limits.memory_mb } else { 0 });
-    let unthrottled = settings.memory.min(uwasa_platform_runtime::limits::unthrottled_memory());
-    settings.caches = CacheSizes::within(unthrottled, config.server);
+    settings.memory = memory::limit(config);
+    settings.caches = memory::cache_sizes(settings.memory, config.server);
     settings.body_max = http::body_limit(&settings.context);
     settings.timestamp = |time| clock::rfc3339(UNIX_EPOCH + time);
     settings

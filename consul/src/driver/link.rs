@@ -190,7 +190,9 @@ impl Driver {
         screen: Option<Screen>,
         (kind, payload): (u8, Bytes),
     ) -> io::Result<Option<Message>> {
-        let refusal = match screen.map_or(Screened::Decode, |it| it.judge(kind, &payload)) {
+        let screened = Screen::refuse_without_memory(kind, &payload, self.pool().headroom)
+            .or_else(|| screen.map(|it| it.judge(kind, &payload)));
+        let refusal = match screened.unwrap_or(Screened::Decode) {
             Screened::Decode => None,
             Screened::Skip => return Ok(None),
             Screened::Refuse(number, response) => Some((number, *response)),

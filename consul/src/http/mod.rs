@@ -39,7 +39,7 @@ use uwasa_agent::task;
 use uwasa_consul_core::acl::Secret;
 use uwasa_consul_core::api::{self, Operation};
 use uwasa_consul_core::egress::Refusal;
-use uwasa_consul_core::headroom::Headroom;
+use uwasa_consul_core::headroom::{Headroom, UPLOAD_BYTES};
 use uwasa_consul_core::http::{self, AgentRequest, Parsed, Request, Response};
 
 use crate::agent::RunningAgent;
@@ -69,8 +69,6 @@ const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const LINGER: Duration = Duration::from_millis(500);
 /// An upload is not idle while it brings this much each second.
 const PROGRESS_BYTES: usize = 4 << 10;
-/// The free memory is checked after so many bytes of a body.
-const UPLOAD_CHECK_BYTES: usize = 64 << 10;
 
 type Answer = hyper::Response<Either<Full<Bytes>, Stream>>;
 
@@ -171,7 +169,7 @@ async fn read_body(
                 since_progress = 0;
                 activity.set_waiting(Instant::now());
             }
-            if since_check >= UPLOAD_CHECK_BYTES {
+            if since_check >= UPLOAD_BYTES {
                 since_check = 0;
                 headroom.admit_upload().map_err(|_| refused(Refusal::NoMemoryForBody))?;
             }

@@ -71,7 +71,10 @@ pub(crate) async fn next<S: AsyncRead + Unpin>(
     while left > 0 {
         if refused.is_some() {
             frame.clear();
-        } else if let Err(refusal) = headroom.reserve(&mut frame, left.min(READ_BYTES)) {
+        } else if let Err(refusal) = headroom
+            .could_hold(length)
+            .and_then(|()| headroom.reserve(&mut frame, left.min(READ_BYTES)))
+        {
             // Other frames, such as those of Raft, must arrive.
             refused = Message::refused_reply(kind, &frame, refusal);
             if refused.is_some() {

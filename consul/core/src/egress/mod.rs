@@ -54,7 +54,7 @@ pub enum Refusal {
     Expired,
     /// The body of a request does not fit into the memory.
     #[error(
-        "overloaded: the agent has no free memory for the body of this request. Retry later, or give the agent more memory"
+        "overloaded: an agent has no free memory for the body of this request. Retry later, or give the agents more memory"
     )]
     NoMemoryForBody,
     /// A rendered response was dropped.

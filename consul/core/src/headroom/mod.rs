@@ -5,7 +5,7 @@
 //! refused, the process returns its free pages, and then drops the caches that nobody uses.
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::fmt;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,6 +18,8 @@ pub const LARGE_BYTES: usize = 8 << 20;
 const UNCHECKED_DIVISOR: u64 = 128;
 /// No agent checks a buffer up to this size, which holds any single KV value of the default size.
 pub(crate) const UNCHECKED_MIN: usize = 1 << 20;
+/// A smaller request is never refused for lack of memory, so that locks and changes of health go on.
+pub const UPLOAD_BYTES: usize = 64 << 10;
 /// This fraction of the memory stays free for Raft, writes and small responses.
 const RESERVE_DIVISOR: u64 = 8;
 /// Large buffers leave at least this much free, or else a quarter of the memory.
@@ -105,7 +107,17 @@ impl Headroom {
         if bytes <= self.unchecked_bytes() { Ok(()) } else { self.make_room(bytes, bytes) }
     }
 
-    /// Checks that a request's body may grow further. Unlike responses, bodies have no budget that bounds their sum.
+    /// Checks that a buffer of this length would fit if the process had nothing else. What can never fit must not cost the caches.
+    ///
+    /// # Errors
+    /// It would not.
+    pub fn could_hold(self, length: usize) -> Result<(), NoMemory> {
+        let fits = self.0.is_none_or(|gauge| length as u64 <= gauge.ceiling(length));
+        if fits || length <= self.unchecked_bytes() { Ok(()) } else { Err(NoMemory) }
+    }
+
+    /// Checks that the agent may take another [`UPLOAD_BYTES`] of a request. Unlike responses, requests have no budget that bounds
+    /// their sum.
     ///
     /// # Errors
     /// The memory is nearly exhausted.
@@ -156,18 +168,22 @@ impl Headroom {
     /// Checks that `more` bytes fit, for a buffer that then has this `length`.
     fn make_room(self, more: usize, length: usize) -> Result<(), NoMemory> {
         let Some(gauge) = self.0 else { return Ok(()) };
-        let ceiling = if length > LARGE_BYTES {
-            below_reserve(gauge.memory)
-        } else {
-            gauge.limit - gauge.limit / RESERVE_DIVISOR
-        };
-        // What can never fit must not cost the caches.
-        let allowed = ceiling.checked_sub(more as u64).ok_or(NoMemory)?;
+        self.could_hold(length)?;
+        let allowed = gauge.ceiling(length).saturating_sub(more as u64);
         if gauge.shrink_to(allowed) <= allowed { Ok(()) } else { Err(NoMemory) }
     }
 }
 
 impl Gauge {
+    /// The most that the process may use while it has a buffer of this length.
+    fn ceiling(&self, length: usize) -> u64 {
+        if length > LARGE_BYTES {
+            below_reserve(self.memory)
+        } else {
+            self.limit - self.limit / RESERVE_DIVISOR
+        }
+    }
+
     /// Gives up as little as it takes to use no more than `allowed` bytes. Returns the use afterwards, which may still be higher.
     fn shrink_to(&self, allowed: u64) -> u64 {
         let mut used = self.process.used();

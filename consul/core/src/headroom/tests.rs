@@ -37,6 +37,17 @@ fn process(mebibytes: u64, pages: Pages) -> (Headroom, Arc<Mutex<Pages>>) {
     (Headroom::new(mebibytes << 20, mebibytes << 20, Box::new(Arc::clone(&pages))), pages)
 }
 
+pub(crate) fn nearly_full() -> Headroom {
+    process(100, Pages { needed: 99, ..Pages::default() }).0
+}
+
+#[test]
+fn a_length_that_can_never_fit_is_known_without_a_measurement() {
+    let (headroom, pages) = process(100, Pages::default());
+    assert_eq!([75, 76].map(|it| headroom.could_hold(it << 20)), [Ok(()), Err(NoMemory)]);
+    assert_eq!(pages.lock().unwrap().measurements, 0);
+}
+
 #[test]
 fn only_a_large_buffer_is_refused_and_only_if_it_would_use_the_reserve() {
     let (headroom, pages) = process(1_024, Pages { needed: 876, ..Pages::default() });

@@ -11,7 +11,8 @@ use crate::acl::tests::caller;
 use crate::acl::{Authorizer, DefaultPolicy};
 use crate::cache_sizes::CacheSizes;
 use crate::entry::{self, Change, Check, Deregistration, Entry, Node, Registration};
-use crate::headroom::{Headroom, NoMemory, Process};
+use crate::headroom::NoMemory;
+use crate::headroom::tests::nearly_full;
 use crate::mutant::Planted;
 use crate::store::history::Draw;
 use crate::store::restore::Step;
@@ -419,15 +420,6 @@ fn a_server_with_little_memory_keeps_fewer_changes() {
 
 #[test]
 fn a_report_of_many_outages_is_refused_while_it_is_written() {
-    struct NearlyFull;
-    impl Process for NearlyFull {
-        fn used(&self) -> u64 {
-            99 << 20
-        }
-        fn release_free_pages(&self) {}
-        fn drop_caches(&self) {}
-    }
-
     // The long name makes each outage large.
     let node = "n".repeat(20_000);
     let mut server = Server::started();
@@ -442,7 +434,6 @@ fn a_report_of_many_outages_is_refused_while_it_is_written() {
     let question = question("web");
     let clock: (_, fn(_) -> _) = (0, |_| String::new());
     let report = kept.past.report(&server.store, (&question, Authorizer::open()), "s1", clock);
-    let headroom = Headroom::new(100 << 20, 100 << 20, Box::new(NearlyFull));
-    assert_eq!(crate::json::write_within(&report, false, headroom), Err(NoMemory));
+    assert_eq!(crate::json::write_within(&report, false, nearly_full()), Err(NoMemory));
     assert_eq!(as_received(&report).outages.len(), 60);
 }

@@ -5,6 +5,8 @@ use rmpv::ValueRef;
 use super::RpcResponse;
 use super::message::{CALL, CANCEL, PAUSE, PING};
 use crate::acl::{ANONYMOUS_SECRET, Authorizer, Denied, Resource, Secret};
+use crate::egress::Refusal;
+use crate::headroom::{Headroom, UPLOAD_BYTES};
 use crate::{api, footprint};
 
 /// How an agent's call with an API request goes on after the header of its map.
@@ -104,6 +106,23 @@ impl Screen {
         };
         Screened::Refuse(number, Box::new(response))
     }
+
+    /// Refuses a large request of the API while the memory is nearly exhausted. It holds for the calls of servers too, which forward
+    /// such requests to the leader. Restores and anti-entropy limit their own calls in flight.
+    #[must_use]
+    pub fn refuse_without_memory(kind: u8, payload: &[u8], headroom: Headroom) -> Option<Screened> {
+        if kind != CALL || payload.len() < UPLOAD_BYTES {
+            return None;
+        }
+        let (number, [_format, _map, fields @ ..]) = payload.split_first_chunk()? else {
+            return None;
+        };
+        if !fields.starts_with(API_PREFIX) || headroom.admit_upload().is_ok() {
+            return None;
+        }
+        let response = RpcResponse::refusal(Refusal::NoMemoryForBody);
+        Some(Screened::Refuse(u64::from_le_bytes(*number), Box::new(response)))
+    }
 }
 
 #[cfg(test)]
@@ -142,6 +161,30 @@ mod tests {
         request.translate_for = "a".repeat(1 << 20);
         let Screened::Refuse(_, response) = call(RpcRequest::Api(request), "t") else { panic!() };
         assert!(matches!(response.into_reply().unwrap().result, Err(api::Error::TooLarge(_))));
+    }
+
+    #[test]
+    fn a_server_without_memory_refuses_only_large_requests_of_the_api() {
+        let screened = |request, headroom| {
+            let mut frame = Vec::new();
+            let call = RpcRequest::with_token(request, &"t".into());
+            Message::Call(7, call, false).encode(&mut frame);
+            Screen::refuse_without_memory(frame[4], &frame[Message::HEADER_BYTES..], headroom)
+        };
+        let of_size = |bytes| {
+            let mut request = api::Request::new(api::Operation::Changes);
+            request.translate_for = "a".repeat(bytes);
+            RpcRequest::Api(request)
+        };
+        let full = crate::headroom::tests::nearly_full();
+        let Some(Screened::Refuse(7, response)) = screened(of_size(100_000), full) else {
+            panic!()
+        };
+        assert!(matches!(response.into_reply().unwrap().result, Err(api::Error::Busy(_))));
+        assert!(screened(of_size(100_000), Headroom::UNLIMITED).is_none());
+        assert!(screened(of_size(1_000), full).is_none());
+        let restore = RpcRequest::Apply(Change::Restore(Bytes::from(vec![0; 100_000])));
+        assert!(screened(restore, full).is_none());
     }
 
     #[test]

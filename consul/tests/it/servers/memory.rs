@@ -7,6 +7,19 @@ use super::{logs, run};
 use crate::support::agent::Agent;
 use crate::support::cluster::Cluster;
 
+/// The prefix of an agent with little memory. The stack of each thread counts toward that limit, so the number of threads is fixed.
+fn with_448_mebibytes() -> Vec<String> {
+    let limited = "ulimit -d 458752 && TOKIO_WORKER_THREADS=2 exec \"$@\"";
+    ["sh", "-c", limited, "sh"].map(str::to_owned).into()
+}
+
+#[cfg(target_env = "gnu")]
+fn anonymous_mebibytes(agent: &Agent) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", agent.id())).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+    line.trim_end_matches("kB").trim().parse::<u64>().unwrap() >> 10
+}
+
 fn takes_locks_but_no_data(server: &Agent) {
     assert!(server.put("/v1/kv/new", &json!(1)).text().contains("limits.memory_mb"));
     let session = server.put("/v1/session/create", &json!({}));
@@ -83,11 +96,7 @@ fn a_response_that_does_not_fit_into_the_memory_is_refused_and_ends_no_server() 
 fn the_allocator_does_not_keep_the_memory_of_a_state_that_a_restore_has_replaced() {
     let cluster = Cluster::new(1, 0);
     let server = &cluster.agents[0];
-    let mebibytes = || {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", server.id())).unwrap();
-        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
-        line.trim_end_matches("kB").trim().parse::<u64>().unwrap() >> 10
-    };
+    let mebibytes = || anonymous_mebibytes(server);
     run(server, &["snapshot", "save", "backup"]);
     // Values below 128 KiB lie in glibc's heaps, and not in mappings of their own.
     (0..480).for_each(|number| server.write(&format!("/v1/kv/{number}"), &"x".repeat(100_000)));
@@ -101,9 +110,7 @@ fn a_client_sizes_its_caches_and_its_responses_by_its_own_limit() {
     let mut cluster = Cluster::prepared(1, 1);
     let client = &mut cluster.agents[1];
     client.config["telemetry"] = json!({"prometheus_retention_time": "1m"});
-    // The stack of each thread counts toward this limit, so the number of threads must not depend on the machine.
-    let limited = "ulimit -d 458752 && TOKIO_WORKER_THREADS=2 exec \"$@\"";
-    client.prefix = ["sh", "-c", limited, "sh"].map(str::to_owned).into();
+    client.prefix = with_448_mebibytes();
     cluster.start();
     cluster.settled();
     let page =
@@ -142,4 +149,24 @@ fn scrapes_at_once_take_turns_and_do_not_each_hold_a_thread() {
     });
     // Tokio keeps an idle thread for ten seconds.
     assert!(threads() < before + 10, "{before} threads have become {}", threads());
+}
+
+#[test]
+#[cfg(target_env = "gnu")]
+fn the_allocator_of_a_small_agent_does_not_keep_the_memory_of_large_responses() {
+    let mut cluster = Cluster::prepared(1, 1);
+    cluster.agents[1].prefix = with_448_mebibytes();
+    cluster.start();
+    cluster.settled();
+    let [server, client] = &cluster.agents[..] else { unreachable!() };
+    for number in 0..24 {
+        server.write(&format!("/v1/kv/k/{number}"), &"x".repeat(500_000));
+    }
+    let before = anonymous_mebibytes(client);
+    for _ in 0..3 {
+        assert!(client.send("GET", "/v1/kv/k/?recurse", &json!(null)).body.len() > 15 << 20);
+    }
+    wait_for("the responses are released", || {
+        (anonymous_mebibytes(client) < before + 8).then_some(())
+    });
 }

@@ -14,7 +14,7 @@ use crate::store::{Store, Watched};
 use crate::{dns, entry};
 
 /// The first tree nodes of the tables of a store that has any row.
-const TABLES_BYTES: usize = 24 << 10;
+const TABLES_BYTES: usize = 6 << 10;
 
 pub(super) struct Rows {
     /// A partial store, filtered by the server.

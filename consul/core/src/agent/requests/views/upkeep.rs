@@ -24,7 +24,7 @@ const RECHECK_MIN: u64 = 120 * SECOND;
 /// The pause before rows are asked for again that the servers do not serve.
 const REFUSAL_PAUSE: u64 = 60 * SECOND;
 /// The estimated memory of a view without its rows: its key, its follower, its fetch and an empty store.
-const VIEW_BYTES: usize = 8 << 10;
+const VIEW_BYTES: usize = 4 << 10;
 /// Under memory pressure, the views that are kept for an outage may still take this fraction of the size for all views. So one
 /// oversized read does not cost a host the DNS answers that it would need without servers.
 const KEPT_DIVISOR: usize = 4;
