@@ -120,9 +120,12 @@ impl Headroom {
     /// their sum.
     ///
     /// # Errors
-    /// The memory is nearly exhausted.
+    /// The process has begun to use its reserve.
     pub fn admit_upload(self) -> Result<(), NoMemory> {
-        self.make_room(self.unchecked_bytes(), 0)
+        let Some(gauge) = self.0 else { return Ok(()) };
+        // The whole reserve stays free, because each accepted write is copied into the log, the WAL and the messages of Raft.
+        let allowed = below_reserve(gauge.limit);
+        if gauge.shrink_to(allowed) <= allowed { Ok(()) } else { Err(NoMemory) }
     }
 
     /// Makes a buffer's capacity suffice for `more` bytes.

@@ -62,9 +62,14 @@ fn only_a_large_buffer_is_refused_and_only_if_it_would_use_the_reserve() {
 fn a_small_agent_also_checks_smaller_buffers_which_may_use_half_of_its_reserve() {
     let (headroom, pages) = process(96, Pages { needed: 80, ..Pages::default() });
     assert_eq!([4, 5].map(|it| headroom.admit(it << 20)), [Ok(()), Err(NoMemory)]);
-    assert_eq!(headroom.admit_upload(), Ok(()));
-    pages.lock().unwrap().needed = 90;
-    assert_eq!((headroom.admit(1 << 20), headroom.admit_upload()), (Ok(()), Err(NoMemory)));
+    pages.lock().unwrap().needed = 95;
+    assert_eq!(headroom.admit(1 << 20), Ok(()));
+}
+
+#[test]
+fn uploads_leave_the_whole_reserve_free() {
+    let admits = |needed| process(100, Pages { needed, ..Pages::default() }).0.admit_upload();
+    assert_eq!([75, 76].map(admits), [Ok(()), Err(NoMemory)]);
 }
 
 #[test]
