@@ -52,3 +52,20 @@ fn text_of(value: &[u8]) -> &str {
 fn find<'a>(mut all: impl Iterator<Item = (&'a str, &'a [u8])>, name: &str) -> Option<&'a [u8]> {
     all.find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, value)| value)
 }
+
+/// Why a request of HTTP/1 is refused because of its `Host` headers, whose values are `hosts` (RFC 9112, section 3.2). The rules
+/// and the texts are those of Consul: the value may be empty, and HTTP/1.0 needs no `Host`.
+pub(super) fn host_problem<'a>(
+    mut hosts: impl Iterator<Item = &'a [u8]>,
+    is_required: bool,
+) -> Option<&'static str> {
+    let is_allowed =
+        |byte: &u8| byte.is_ascii_alphanumeric() || b"!$%&'()*+,-.:;=[]_~".contains(byte);
+    let Some(host) = hosts.next() else {
+        return is_required.then_some("missing required Host header");
+    };
+    if hosts.next().is_some() {
+        return Some("too many Host headers");
+    }
+    (!host.trim_ascii().iter().all(is_allowed)).then_some("malformed Host header")
+}

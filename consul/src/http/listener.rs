@@ -29,7 +29,7 @@ use uwasa_platform_runtime::net::limit_unsent;
 use super::access::Caller;
 use super::escape::Escaped;
 use super::hangup::{Held, Holds};
-use super::head::{Fields, Head, target_of};
+use super::head::{Fields, Head, host_problem, target_of};
 use super::http2::{self, Server, Shares};
 use super::upload::Upload;
 use super::{HEADER_TIMEOUT, LAST_REQUEST_TIMEOUT, LINGER, Outcome, Stop, finish, plain};
@@ -340,6 +340,10 @@ async fn answer_any(
             future::pending::<()>().await;
         }
         let (parts, body) = hyper::Request::into_parts(request);
+        let hosts = parts.headers.get_all(hyper::header::HOST).iter().map(AsRef::as_ref);
+        if let Some(problem) = host_problem(hosts, parts.version == hyper::Version::HTTP_11) {
+            return Ok(super::refuse_malformed(problem, &agent.config));
+        }
         let (target, fields) = (target_of(&parts.uri), Fields::Map(&parts.headers));
         let head = Head { method: &parts.method, target, fields };
         Ok::<_, Infallible>(

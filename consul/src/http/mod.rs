@@ -282,6 +282,12 @@ async fn answer(
     answer
 }
 
+/// Answers a request that breaks the rules of HTTP/1, and ends its connection.
+fn refuse_malformed(problem: &str, config: &Config) -> Answer {
+    let response = Response::text(400, format!("400 Bad Request: {problem}"));
+    finish(Outcome { is_last: true, ..Outcome::refusal(response, false) }, config)
+}
+
 /// The response to a request that the agent's access control does not admit.
 async fn refuse_head(
     agent: &RunningAgent,

@@ -17,7 +17,7 @@ use uwasa_consul_core::http::target::is_escaped;
 
 use super::access::Caller;
 use super::hangup::{Held, Holds};
-use super::head::{Fields, Head};
+use super::head::{Fields, Head, host_problem};
 use super::upload::Upload;
 use super::{HEADER_TIMEOUT, Outcome, headers, respond};
 use crate::agent::RunningAgent;
@@ -82,6 +82,10 @@ impl<'a> Plain<'a> {
                 _ if is_framing(name) => return None,
                 _ => headers.push((name, value)),
             }
+        }
+        let hosts = headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("host"));
+        if host_problem(hosts.map(|(_, value)| *value), true).is_some() {
+            return None;
         }
         let body = bytes[length..].get(..announced.unwrap_or(0))?;
         (body.is_empty() || method == Method::PUT).then_some(())?;
@@ -236,8 +240,7 @@ mod tests {
 
     #[test]
     fn a_read_that_has_a_body_or_ends_its_connection_is_left_to_hyper() {
-        let head =
-            "GET /v1/kv/a?index=5 HTTP/1.1\r\nX-Consul-Token: t\r\nContent-Length: 0\r\n\r\n";
+        let head = "GET /v1/kv/a?index=5 HTTP/1.1\r\nHost: h\r\nX-Consul-Token: t\r\nContent-Length: 0\r\n\r\n";
         let two = [head; 2].join("\r\n");
         let parsed = Plain::parse(two.as_bytes()).expect("a plain read");
         assert_eq!(
@@ -274,10 +277,10 @@ mod tests {
             (": 4", ": 4, 4"),
             (": 4", ":"),
             (": 4", ": 99999999999999999999999"),
-            ("Host: h", "Content-Length: 0"),
-            ("Host: h", "CONTENT-LENGTH: 0"),
-            ("Host: h", "Transfer-Encoding: chunked"),
-            ("Host: h", "Expect: 100-continue"),
+            ("Host: h", "Host: h\r\nContent-Length: 0"),
+            ("Host: h", "Host: h\r\nCONTENT-LENGTH: 0"),
+            ("Host: h", "Host: h\r\nTransfer-Encoding: chunked"),
+            ("Host: h", "Host: h\r\nExpect: 100-continue"),
         ] {
             assert!(Plain::parse(write.replace(usual, unusual).as_bytes()).is_none(), "{unusual}");
         }

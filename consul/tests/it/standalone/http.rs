@@ -236,8 +236,8 @@ fn a_response_has_the_same_headers_and_body_in_both_protocols() {
 #[test]
 fn a_header_that_is_not_ascii_is_neither_refused_nor_dropped() {
     let agent = dev(&json!({"http_config": {"response_headers": {"X-Site": "Zürich"}}}));
-    let requests = "PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 1\r\n\r\n1\
-        GET /v1/agent/health/service/id/b%C3%BCro HTTP/1.1\r\nConnection: close\r\n\r\n";
+    let requests = "PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n1\
+        GET /v1/agent/health/service/id/b%C3%BCro HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     let (mut stream, mut all) = (TcpStream::connect((agent.ip, 8500)).unwrap(), String::new());
     stream.write_all(requests.as_bytes()).unwrap();
     stream.read_to_string(&mut all).unwrap();
@@ -253,8 +253,8 @@ fn pipelined_reads_get_the_same_bytes_with_and_without_hyper() {
     put(&agent, "/v1/kv/a", &json!("v".repeat(300_000)));
     let [read, blocking] =
         ["", "?index=1"].map(|it| format!("GET /v1/kv/a{it} HTTP/1.1\r\nHost: a\r\n\r\n"));
-    let write = "PUT /v1/kv/b HTTP/1.1\r\nContent-Length: 1\r\n\r\n1";
-    let last = "GET /v1/kv/b?raw HTTP/1.1\r\nConnection: close\r\n\r\n";
+    let write = "PUT /v1/kv/b HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n1";
+    let last = "GET /v1/kv/b?raw HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     let (mut stream, mut all) = (TcpStream::connect((agent.ip, 8500)).unwrap(), String::new());
     stream.write_all([&read, write, &read, &blocking, &read, last].concat().as_bytes()).unwrap();
     stream.read_to_string(&mut all).unwrap();
@@ -266,4 +266,31 @@ fn pipelined_reads_get_the_same_bytes_with_and_without_hyper() {
         [true, false, true, true, true, false]
     );
     assert!(answers[5].ends_with("\r\n\r\n1"));
+}
+
+/// The statuses are those of Consul 1.8.7. The first route is one of the plain reader, and the second one of hyper.
+#[test]
+fn a_missing_doubled_or_invalid_host_gets_400() {
+    let agent = dev(&json!({}));
+    for path in ["/v1/catalog/nodes?index=1&wait=1ms", "/v1/status/leader"] {
+        for (version, hosts, status) in [
+            ("1.1", "", "400"),
+            ("1.1", "Host: a\r\nhost: a\r\n", "400"),
+            ("1.1", "Host: a b\r\n", "400"),
+            ("1.1", "Host: user@a\r\n", "400"),
+            ("1.1", "Host: /run/consul.sock\r\n", "400"),
+            ("1.1", "Host: \u{e9}\r\n", "400"),
+            ("1.1", "Host:\r\n", "200"),
+            ("1.1", "HOST: [fe80::1%25eth0]:8500 \r\n", "200"),
+            ("1.0", "", "200"),
+            ("1.0", "Host: a\r\nHost: b\r\n", "400"),
+        ] {
+            let mut stream = TcpStream::connect((agent.ip, 8500)).unwrap();
+            let request = format!("GET {path} HTTP/{version}\r\n{hosts}\r\n");
+            stream.write_all(request.as_bytes()).unwrap();
+            let mut line = [0; 12];
+            stream.read_exact(&mut line).unwrap();
+            assert_eq!(&line[9..], status.as_bytes(), "{path} {version} {hosts:?}");
+        }
+    }
 }

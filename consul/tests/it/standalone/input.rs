@@ -62,10 +62,10 @@ fn malformed_requests_are_refused_and_partial_ones_block_nobody() {
         "\0\0\0\0\r\n\r\n".to_owned(),
         "GET\r\n\r\n".to_owned(),
         "GET / HTTP/9.9\r\n\r\n".to_owned(),
-        format!("GET /{} HTTP/1.1\r\n\r\n", "x".repeat(1 << 20)),
-        format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(1_000)),
-        "PUT /v1/kv/a HTTP/1.1\r\nContent-Length: -1\r\n\r\n".to_owned(),
-        "PUT /v1/kv/a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n".to_owned(),
+        format!("GET /{} HTTP/1.1\r\nHost: a\r\n\r\n", "x".repeat(1 << 20)),
+        format!("GET / HTTP/1.1\r\nHost: a\r\n{}\r\n", "a: b\r\n".repeat(1_000)),
+        "PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: -1\r\n\r\n".to_owned(),
+        "PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n".to_owned(),
     ] {
         let mut stream = TcpStream::connect((agent.ip, 8500)).expect("a connection");
         // The agent may close the connection during the write.

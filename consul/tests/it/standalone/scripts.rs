@@ -31,9 +31,13 @@ pub(super) fn assert_raw_targets_work(mut stream: impl Read + Write) {
     let mut requests = Vec::new();
     for &byte in &bytes {
         let raw = char::from(byte);
-        write!(requests, "PUT /v1/kv/é{raw}b HTTP/1.1\r\nContent-Length: 3\r\n\r\n<\">").unwrap();
-        write!(requests, "GET /v1/kv/%C3%A9%{byte:x}b?a={raw}&index=1&raw HTTP/1.1\r\n\r\n")
+        write!(requests, "PUT /v1/kv/é{raw}b HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\n<\">")
             .unwrap();
+        write!(
+            requests,
+            "GET /v1/kv/%C3%A9%{byte:x}b?a={raw}&index=1&raw HTTP/1.1\r\nHost: a\r\n\r\n"
+        )
+        .unwrap();
     }
     requests.extend(b"GET /v1/kv/%C3%A9ab?a=\xff&raw HTTP/1.0\r\n\r\n");
     stream.write_all(&requests).unwrap();
@@ -80,7 +84,7 @@ fn block(agent: &Agent, wait: &str) -> impl Iterator<Item = TcpStream> {
     targets.into_iter().flat_map(move |target| {
         ["1.0", "1.1"].map(|version| {
             let mut stream = connect(agent);
-            let request = format!("GET /v1/{target}&wait={wait} HTTP/{version}\r\n\r\n");
+            let request = format!("GET /v1/{target}&wait={wait} HTTP/{version}\r\nHost: a\r\n\r\n");
             stream.write_all(request.as_bytes()).unwrap();
             stream
         })

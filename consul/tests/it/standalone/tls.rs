@@ -340,7 +340,7 @@ fn raw_characters_in_a_target_work_over_https() {
 fn a_half_close_without_close_notify_gets_its_response() {
     let agent = by_https(&Authority::new("ours"), &json!({}));
     let (mut stream, mut text) = (connect(&agent, agent.dir.path(), false), String::new());
-    stream.write_all(b"GET /v1/kv/a?index=999999&wait=200ms HTTP/1.1\r\n\r\n").unwrap();
+    stream.write_all(b"GET /v1/kv/a?index=999999&wait=200ms HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
     stream.sock.shutdown(std::net::Shutdown::Write).unwrap();
     stream.read_to_string(&mut text).unwrap();
     assert!(text.starts_with("HTTP/1.1 404"), "{text}");
