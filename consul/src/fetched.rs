@@ -6,7 +6,6 @@ use bytes::Bytes;
 #[derive(Clone, Debug)]
 pub(crate) struct Fetched {
     pub(crate) status: u16,
-    pub(crate) reason: String,
     pub(crate) index: Option<u64>,
     /// ACLs have hidden rows. Only set for responses from the network.
     pub(crate) is_filtered: bool,

@@ -55,17 +55,6 @@ pub(crate) fn excerpt(text: &str, bytes_max: usize) -> String {
     }
 }
 
-/// A check's output for the log. That of an HTTP check has its URL, which may have a parameter `token`.
-pub(crate) fn without_tokens(output: &str) -> String {
-    let mut parts = output.split("token=");
-    let mut text = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let rest = part.find(['&', '"', ':', ' ']).map_or("", |end| &part[end..]);
-        text.extend(["token=", HIDDEN, rest]);
-    }
-    text
-}
-
 /// The facts of one line. A text that is empty is left out.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Action {

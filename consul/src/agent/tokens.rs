@@ -36,7 +36,7 @@ pub(crate) struct Tokens(Arc<Mutex<State>>);
 
 struct State {
     configured: AgentTokens,
-    /// Set through the API. They win; an empty one hides the configured token until the next reload.
+    /// Set through the API. They win; an empty one hides the configured token until an operator's next reload.
     set: AgentTokens,
     /// `None` without `enable_token_persistence`.
     file: Option<PathBuf>,
@@ -181,7 +181,27 @@ impl Tokens {
         Ok(())
     }
 
-    /// Takes the tokens of a reloaded configuration. Those of the API stay only if they are in the file, which an operator may have
+    /// Takes the tokens of an automatic reload. Nobody has asked to discard those of the API, so such a token gives way only to a new
+    /// token in the configuration, and only if it is not saved.
+    pub(crate) fn follow(&self, driver: &Driver, configured: AgentTokens) {
+        let mut state = self.lock();
+        if state.configured == configured {
+            return;
+        }
+        for (kind, token) in &configured {
+            let is_new = !token.is_empty() && state.configured.get(kind) != Some(token);
+            let is_saved =
+                state.file.is_some() && state.set.get(kind).is_some_and(|it| !it.is_empty());
+            if is_new && !is_saved {
+                state.set.remove(kind);
+            }
+        }
+        state.configured = configured;
+        state.warn_of_overrides();
+        driver.set_tokens(state.current());
+    }
+
+    /// Takes the tokens of a configuration that an operator has reloaded. Those of the API stay only if they are in the file, which an operator may have
     /// edited. This blocks on the disk.
     pub(crate) fn reload(&self, driver: &Driver, configured: AgentTokens) {
         let mut state = self.lock();

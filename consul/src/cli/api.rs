@@ -126,13 +126,12 @@ fn tls_client(flag: impl Fn(&str) -> Option<String>) -> TlsClient {
     TlsClient::new(ClientOptions {
         ca_file: ("-ca-file", text("ca-file", "CONSUL_CACERT")),
         ca_path: ("-ca-path", text("ca-path", "CONSUL_CAPATH")),
-        ca_pem: String::new(),
         certificate: ("-client-cert", text("client-cert", "CONSUL_CLIENT_CERT")),
         key: ("-client-key", text("client-key", "CONSUL_CLIENT_KEY")),
         server_name: text("tls-server-name", "CONSUL_TLS_SERVER_NAME"),
         skip_verify: switch("CONSUL_HTTP_SSL_VERIFY") == Some(false),
-        tls13_only: false,
         remedy: "name its CA with -ca-file or CONSUL_CACERT",
+        ..ClientOptions::default()
     })
 }
 

@@ -11,6 +11,8 @@ use uwasa_consul_config::consul::error::{ParseError, listed};
 pub(super) use uwasa_consul_config::consul::error::{SHOWN_MAX, Summary, ValueError};
 use uwasa_consul_config::consul::template::TemplateError;
 
+use super::declare::key;
+use super::fault::{Fault, INVALID, INVALID_DEFINITION};
 use crate::watch::WatchError;
 
 /// Why `consul agent` cannot load its configuration.
@@ -53,6 +55,40 @@ pub(crate) enum ConfigError {
     Tls(Summary<TlsConflict>),
 }
 
+impl LoadError {
+    /// The problems for the log.
+    pub(crate) fn faults(&self) -> Vec<Fault> {
+        let Self::Problem(problem) = self else { return vec![Fault::new("a flag is invalid")] };
+        vec![match problem {
+            ConfigError::UiPath { key, .. } => Fault::of_key(key, INVALID),
+            ConfigError::Format => Fault::of_key(key!("config_format"), INVALID),
+            ConfigError::Open { path, error } | ConfigError::Read { path, error } => {
+                Fault::of_file(path, unreadable(error))
+            }
+            ConfigError::Parse { path, error } => return error.faults(path),
+            ConfigError::Services { path, .. } => Fault::of_file(path, INVALID_DEFINITION),
+            ConfigError::Value(error) => error.fault(),
+            ConfigError::Acl(error) => error.fault(),
+            ConfigError::Template(error) => error.fault(),
+            ConfigError::Unenforced(all) => {
+                return all.iter().map(ProtectionError::fault).collect();
+            }
+            ConfigError::Tls(_) => Fault::new("the TLS settings contradict each other"),
+        }]
+    }
+}
+
+/// The problem of a file that cannot be read, for the log.
+pub(crate) fn unreadable(error: &io::Error) -> &'static str {
+    if error.kind() == io::ErrorKind::NotFound {
+        "the file does not exist"
+    } else if error.kind() == io::ErrorKind::PermissionDenied {
+        "the agent's user may not read the file"
+    } else {
+        "the file cannot be read"
+    }
+}
+
 /// A protective setting that the agent would not enforce.
 #[derive(Debug, Error)]
 pub(crate) enum ProtectionError {
@@ -68,6 +104,17 @@ pub(crate) enum ProtectionError {
     Endpoint(String),
     #[error("http_config.response_headers: {name:?} = {value:?} is not a valid HTTP header")]
     Header { name: String, value: String },
+}
+
+impl ProtectionError {
+    const fn fault(&self) -> Fault {
+        match *self {
+            Self::Unsupported { key, reason } => Fault::of_key(key, reason),
+            Self::Network(_) => Fault::of_key(key!("http_config.allow_write_http_from"), INVALID),
+            Self::Endpoint(_) => Fault::of_key(key!("http_config.block_endpoints"), INVALID),
+            Self::Header { .. } => Fault::of_key(key!("http_config.response_headers"), INVALID),
+        }
+    }
 }
 
 /// TLS settings that are incomplete or contradictory, whatever their files hold.
@@ -100,6 +147,24 @@ pub(crate) enum TlsConflict {
     )]
     NoApi,
 }
+
+impl TlsConflict {
+    /// The problem for the log.
+    pub(crate) const fn fault(&self) -> Fault {
+        match *self {
+            Self::NoCa { key } => Fault::of_key(key, "it needs ca_file or ca_path"),
+            Self::HalfPair { key, .. }
+            | Self::NoServerCertificate { key }
+            | Self::NoHttpsToVerify { key } => Fault::of_key(key, NEEDS_PAIR),
+            Self::NoApi => Fault::of_key(key!("ports.https"), NEEDS_PAIR),
+            Self::Ciphers { key, .. } | Self::Curves { key, .. } | Self::Version { key, .. } => {
+                Fault::of_key(key, INVALID)
+            }
+        }
+    }
+}
+
+const NEEDS_PAIR: &str = "both cert_file and key_file are needed";
 
 /// Why an agent would reject a service, check or watch of its configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]

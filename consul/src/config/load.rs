@@ -10,6 +10,7 @@ use uwasa_consul_core::fields::Fields;
 
 use super::declare::key;
 use super::error::{ConfigError, LoadError, SHOWN_MAX, Summary};
+use super::fault::Fault;
 use super::{Config, RawConfig, Warning, flags, package, rules, tls_conflicts};
 
 /// A configuration and its warnings.
@@ -60,6 +61,26 @@ fn build(
 pub(crate) fn named_paths(args: &[String]) -> Option<(Vec<String>, Select)> {
     let line = flags::read(args).ok()?;
     Some((line.paths, selection(line.raw.text(key!("config_format")))))
+}
+
+/// Adds the files and lines to the faults of a configuration, for which it reads the files again.
+pub(crate) fn locate(args: &[String], faults: &mut [Fault]) {
+    let Ok(line) = flags::read(args) else { return };
+    let format = line.raw.text(key!("config_format"));
+    // A pipe can be read only once.
+    let read = |path: &Path| if path.is_file() { read_text(path) } else { Ok(String::new()) };
+    let mut documents = Vec::new();
+    for Source { path, text, .. } in files::load(&line.paths, selection(format), read) {
+        let is_hcl = is_hcl(&path, format);
+        documents.extend(text.ok().and_then(|text| file::document(path, text, is_hcl)));
+    }
+    for fault in faults {
+        fault.locate(&documents);
+    }
+}
+
+fn is_hcl(path: &Path, format: &str) -> bool {
+    format == "hcl" || format.is_empty() && file::format_of(path) == Some("hcl")
 }
 
 /// Checks the value of `-config-format`. If it is empty, each file's extension decides.
@@ -195,8 +216,7 @@ fn parse(
         warnings.push(Warning::SkippedFile(path));
         return Ok(None);
     };
-    let is_hcl = format == "hcl" || format.is_empty() && file::format_of(&path) == Some("hcl");
-    let file = file::parse(&text, is_hcl)
+    let file = file::parse(&text, is_hcl(&path, format))
         .map_err(|error| ConfigError::Parse { path: path.clone(), error })?;
     for (key, position) in file.repeated.iter().cloned() {
         warnings.push(Warning::RepeatedKey { path: path.clone(), key, position });

@@ -21,19 +21,21 @@ use uwasa_consul_config::consul::acl::AclConfig;
 use uwasa_consul_config::consul::{RawConfig, declare, keys};
 use uwasa_consul_core::storage::history::Retention;
 
-pub(crate) use error::{ConfigError, LoadError, TlsConflict};
+pub(crate) use error::{ConfigError, LoadError, TlsConflict, unreadable};
 pub(crate) use flags::keys as flag_keys;
 pub(crate) use keys::{
     AddressConfig, AgentConfig, AutoEncryptConfig, CheckConfig, DnsConfig, GossipConfig,
     HttpConfig, LimitsConfig, LogConfig, RaftConfig, TelemetryConfig, TlsConfig,
 };
-pub(crate) use load::{Loaded, check_format, load, load_files, named_paths, read_blocks, services};
+pub(crate) use load::{
+    Loaded, check_format, load, load_files, locate, named_paths, read_blocks, services,
+};
 pub(crate) use rules::NoPrivateAddress;
 pub(crate) use tls::{PortTls, offered_curves, tls_conflicts};
 pub(crate) use unix_sockets::UnixSockets;
 pub(crate) use uwasa_consul_config::consul::definitions::{Definitions, InvalidDefinition};
 pub(crate) use uwasa_consul_config::consul::error::listed;
-pub(crate) use uwasa_consul_config::consul::syntax;
+pub(crate) use uwasa_consul_config::consul::{fault, syntax};
 pub(crate) use warning::Warning;
 
 /// The agent's ports; 0 disables one.
@@ -98,6 +100,13 @@ pub(crate) struct Config {
 }
 
 impl Config {
+    /// Takes the role and the datacenter from the running configuration. Only a restart changes them, but the settings of TLS and DNS,
+    /// which a reload builds anew, depend on them.
+    pub(crate) fn keep_role(&mut self, running: &Self) {
+        self.server = running.server;
+        self.datacenter.clone_from(&running.datacenter);
+    }
+
     pub(crate) const fn issues_certificates(&self) -> bool {
         self.server && self.auto_encrypt.allow_tls
     }

@@ -1,5 +1,7 @@
 //! The TLS settings of each port, from the `tls` block and the flat keys.
 
+use std::collections::BTreeSet;
+
 use rustls::NamedGroup;
 
 use super::declare::key;
@@ -41,6 +43,33 @@ pub(crate) fn offered_curves(names: &str) -> impl Iterator<Item = NamedGroup> {
     })
 }
 
+/// How specific a key is: a flat one, one of `tls.defaults`, or one of a port's own block.
+fn rank(key: &str) -> u8 {
+    match key.strip_prefix("tls.") {
+        None => 0,
+        Some(rest) if rest.starts_with("defaults.") => 1,
+        Some(_) => 2,
+    }
+}
+
+impl Config {
+    /// Takes from `new` all that an automatic reload may change about TLS: the paths of the certificates and their keys. Any other
+    /// change could cut peers off, or let strangers in after the loss of a file. Returns the keys whose change is not taken.
+    pub(crate) fn take_certificates(&mut self, new: &Self) -> BTreeSet<&'static str> {
+        let mut waiting = BTreeSet::from_iter(self.rpc_tls.take_certificate(&new.rpc_tls));
+        waiting.extend(self.https_tls.take_certificate(&new.https_tls));
+        if self.tls.for_checks != new.tls.for_checks {
+            waiting.insert(key!("enable_agent_tls_for_checks"));
+        }
+        // The domain is a part of the name that servers must prove.
+        let proves_name = self.rpc_tls.verify_server_hostname.is_some() || self.auto_encrypt.tls;
+        if proves_name && self.dns.domain != new.dns.domain {
+            waiting.insert("the domain in the servers' certificates");
+        }
+        waiting
+    }
+}
+
 impl PortTls {
     /// For port 8300, in both directions, and for checks with `enable_agent_tls_for_checks`.
     pub(super) fn rpc(raw: &RawConfig) -> Self {
@@ -69,7 +98,6 @@ impl PortTls {
         };
         let (mut ca_file, ca_path) = (text(key!("ca_file")), text(key!("ca_path")));
         // A directory for this port replaces a file that was named for all ports.
-        let rank = |name: &str| u8::from(name.starts_with("tls.")) + u8::from(name.contains(port));
         if rank(ca_path.0) > rank(ca_file.0) {
             ca_file.1.clear();
         }
@@ -94,30 +122,42 @@ impl PortTls {
         named.into_iter().map(|(_, path)| path).filter(|path| !path.is_empty())
     }
 
-    /// Takes the settings that decide who is trusted from `running`, and its certificate if these settings name none. Returns the keys
-    /// that had another value.
-    pub(crate) fn keep_trust(&mut self, running: &Self) -> Vec<&'static str> {
-        let mut changed = Vec::new();
-        for (new, old) in
-            [(&mut self.ca_file, &running.ca_file), (&mut self.ca_path, &running.ca_path)]
-        {
-            changed.extend((new.1 != old.1).then_some(new.0));
-            new.clone_from(old);
+    /// Takes the paths of the certificate and its key from `new`. Returns the keys whose change is not taken.
+    fn take_certificate(&mut self, new: &Self) -> Vec<&'static str> {
+        let mut waiting = Vec::new();
+        // After the loss of a file, a port would have no certificate, or that of the other port.
+        let is_lost = new.cert_file.1.is_empty()
+            || new.key_file.1.is_empty()
+            || self.has_certificate() && rank(new.cert_file.0) < rank(self.cert_file.0);
+        if !is_lost {
+            self.cert_file.clone_from(&new.cert_file);
+            self.key_file.clone_from(&new.key_file);
         }
-        if running.has_certificate() && !self.has_certificate() {
-            changed.push(running.cert_file.0);
-            self.cert_file.clone_from(&running.cert_file);
-            self.key_file.clone_from(&running.key_file);
-        }
-        for (new, old) in [
-            (&mut self.verify_incoming, running.verify_incoming),
-            (&mut self.verify_outgoing, running.verify_outgoing),
-            (&mut self.verify_server_hostname, running.verify_server_hostname),
+        for (old, new) in [
+            (&self.ca_file, &new.ca_file),
+            (&self.ca_path, &new.ca_path),
+            (&self.cert_file, &new.cert_file),
+            (&self.key_file, &new.key_file),
+            (&self.min_version, &new.min_version),
+            (&self.cipher_suites, &new.cipher_suites),
+            (&self.curves, &new.curves),
         ] {
-            changed.extend(new.xor(old));
-            *new = old;
+            if old.1 != new.1 {
+                waiting.push(if rank(new.0) > rank(old.0) || old.1.is_empty() {
+                    new.0
+                } else {
+                    old.0
+                });
+            }
         }
-        changed
+        for (old, new) in [
+            (self.verify_incoming, new.verify_incoming),
+            (self.verify_outgoing, new.verify_outgoing),
+            (self.verify_server_hostname, new.verify_server_hostname),
+        ] {
+            waiting.extend(old.xor(new));
+        }
+        waiting
     }
 
     pub(crate) fn tls13_only(&self) -> bool {

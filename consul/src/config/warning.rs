@@ -74,4 +74,8 @@ pub(crate) enum Warning {
     NeedsRestart { key: &'static str },
     #[error("{key} has changed, but takes effect only after `consul reload` or SIGHUP")]
     NeedsReload { key: &'static str },
+    #[error(
+        "{key} no longer has a CA that this agent trusts: its removal is waiting for `consul reload`, SIGHUP or a restart"
+    )]
+    RemovalWaits { key: &'static str },
 }

@@ -17,8 +17,10 @@ use crate::{clock, rng};
 /// The first definition that is not valid.
 pub(super) fn definitions(config: &Config) -> Result<Definitions, DaemonError> {
     let definitions = config.definitions().map_err(|invalid| match invalid {
-        InvalidDefinition::Service { name, why } => DaemonError::Service { name, why },
-        InvalidDefinition::Check { id, why } => DaemonError::Check { id, why },
+        InvalidDefinition::Service { index, name, why } => {
+            DaemonError::Service { index, name, why }
+        }
+        InvalidDefinition::Check { index, id, why } => DaemonError::Check { index, id, why },
     })?;
     definitions.conflicts.iter().for_each(|conflict| tracing::warn!(target: "agent", "{conflict}"));
     Ok(definitions)
@@ -31,8 +33,11 @@ pub(super) fn replace(
     keep_requests: bool,
     now: Instant,
 ) -> Result<(), DaemonError> {
-    let failed =
-        |(id, error): (String, EditError)| DaemonError::Check { id, why: error.to_string() };
+    let ids = Vec::from_iter(new.checks.iter().map(|check| check.definition.id.clone()));
+    let failed = |(id, error): (String, EditError)| {
+        let index = ids.iter().position(|known| *known == id).unwrap_or_default();
+        DaemonError::Check { index, id, why: error.to_string().into() }
+    };
     local.load_files(new.services, new.checks, keep_requests, now).map_err(failed)
 }
 

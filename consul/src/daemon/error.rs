@@ -1,5 +1,6 @@
 //! Why an agent cannot start, reload or go on.
 
+use std::borrow::Cow;
 use std::io;
 use std::path::PathBuf;
 
@@ -9,6 +10,7 @@ use uwasa_agent::agent::AgentError;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::metrics::TelemetryError;
 
+use crate::config::fault::{Definition, Fault, INVALID_DEFINITION};
 use crate::config::{LoadError, NoPrivateAddress};
 use crate::connections::ListenError;
 use crate::dns::DnsError;
@@ -27,9 +29,9 @@ pub(super) enum DaemonError {
     #[error(transparent)]
     Watch(#[from] WatchError),
     #[error("Failed to register service \"{name}\": {why}")]
-    Service { name: String, why: String },
+    Service { index: usize, name: String, why: Cow<'static, str> },
     #[error("Failed to register check '{id}': {why}")]
-    Check { id: String, why: String },
+    Check { index: usize, id: String, why: Cow<'static, str> },
     #[error(transparent)]
     Telemetry(#[from] TelemetryError),
     #[error("cannot handle signals: {0}")]
@@ -76,4 +78,29 @@ pub(super) enum DaemonError {
     Stranded,
     #[error(transparent)]
     Task(#[from] JoinError),
+}
+
+impl DaemonError {
+    /// Why a reload has failed, for the log. The error's own text may quote values of the configuration.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other errors arise only at the start")]
+    pub(super) fn faults(&self) -> Vec<Fault> {
+        let (kind, index, why) = match self {
+            Self::Config(error) => return error.faults(),
+            Self::Tls(error) => return error.faults(),
+            Self::Dns(DnsError::Recursor { .. }) => {
+                return vec![Fault::of_key(
+                    "recursors",
+                    "an entry is no address, or does not resolve",
+                )];
+            }
+            Self::Service { index, why, .. } => (Definition::Service, index, why),
+            Self::Check { index, why, .. } => (Definition::Check, index, why),
+            Self::Watch(WatchError::Definition { index, .. }) => {
+                (Definition::Watch, index, &Cow::Borrowed(INVALID_DEFINITION))
+            }
+            _ => return vec![Fault::new("the agent has met an internal error")],
+        };
+        let problem = if let Cow::Borrowed(fixed) = why { fixed } else { INVALID_DEFINITION };
+        vec![Fault::of_definition(kind, *index, problem)]
+    }
 }

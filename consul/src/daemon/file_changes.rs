@@ -24,12 +24,14 @@ struct Hashes {
     tls: u64,
 }
 
-/// What is known of an agent's files. All methods that take it mutably read them, and so block.
+/// What is known of an agent's files. The methods that read them block.
 #[derive(Clone)]
 pub(super) struct FileChanges {
     words: Vec<String>,
-    /// Those of the last valid configuration, even if it has not loaded because they have yet to arrive.
-    tls_paths: Vec<String>,
+    /// Those of the last valid configuration, even if they have yet to arrive, and those that were in force when it appeared.
+    tls_paths: BTreeSet<String>,
+    /// An automatic reload keeps some paths that the files no longer name.
+    tls_paths_in_force: BTreeSet<String>,
     seen: Hashes,
     seen_since: Instant,
     /// The files at the start, or at the last attempt to reload. So a broken file is tried, and logged, only once.
@@ -41,8 +43,21 @@ impl FileChanges {
     /// change during the start could go unnoticed.
     pub(super) fn new(words: &[String], config_hash: u64, config: &Config) -> Self {
         let tls_paths = tls_paths(config);
-        let seen = Hashes { config: config_hash, tls: hash(&tls_paths, ALL) };
-        Self { words: words.to_vec(), tls_paths, seen, seen_since: Instant::now(), tried: seen }
+        let seen = Hashes { config: config_hash, tls: tls_hash(&tls_paths) };
+        let tls_paths_in_force = tls_paths.clone();
+        Self {
+            words: words.to_vec(),
+            tls_paths,
+            tls_paths_in_force,
+            seen,
+            seen_since: Instant::now(),
+            tried: seen,
+        }
+    }
+
+    /// Notes the configuration whose TLS settings a reload has put in force.
+    pub(super) fn set_in_force(&mut self, config: &Config) {
+        self.tls_paths_in_force = tls_paths(config);
     }
 
     /// Reads the files. Returns whether they differ from those last tried, and have been unchanged for long enough.
@@ -51,9 +66,9 @@ impl FileChanges {
         if config != self.seen.config
             && let Ok(loaded) = config::load(&self.words)
         {
-            self.tls_paths = tls_paths(&loaded.config);
+            self.tls_paths = &tls_paths(&loaded.config) | &self.tls_paths_in_force;
         }
-        let hashes = Hashes { config, tls: hash(&self.tls_paths, ALL) };
+        let hashes = Hashes { config, tls: tls_hash(&self.tls_paths) };
         if hashes != self.seen {
             (self.seen, self.seen_since) = (hashes, Instant::now());
         }
@@ -76,12 +91,13 @@ impl FileChanges {
     }
 }
 
-/// Any file in `ca_path` may hold a certificate.
-const ALL: Select = Select::Matching(|_| true);
+fn tls_paths(config: &Config) -> BTreeSet<String> {
+    config.rpc_tls.paths().chain(config.https_tls.paths()).cloned().collect()
+}
 
-fn tls_paths(config: &Config) -> Vec<String> {
-    let paths = BTreeSet::from_iter(config.rpc_tls.paths().chain(config.https_tls.paths()));
-    paths.into_iter().cloned().collect()
+fn tls_hash(paths: &BTreeSet<String>) -> u64 {
+    // Any file in `ca_path` may hold a certificate.
+    hash(&Vec::from_iter(paths.iter().cloned()), Select::Matching(|_| true))
 }
 
 /// The hash of the configuration files that the command line names.

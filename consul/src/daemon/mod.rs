@@ -246,23 +246,19 @@ async fn join_and_serve(
     keep_alive(agent);
     service::ready();
     loop {
-        let done = tokio::select! {
+        tokio::select! {
             Some(error) = failed.recv() => return error,
             () = agent.gossip.lan.gossip_stopped() => {
                 return DaemonError::NameConflict(agent.config.node.clone());
             }
-            _ = hangup.recv() => reloader.reload().await,
+            _ = hangup.recv() => reloader.reload_or_log().await,
             () = tokio::time::sleep(file_changes::POLL_INTERVAL), if agent.config.agent.auto_reload => {
-                reloader.reload_if_changed().await
+                reloader.reload_if_changed().await;
             }
             Some(reply) = asked.recv() => {
                 // The caller may have gone.
                 let _ = reply.send(reloader.reload().await.map_err(Into::into));
-                continue;
             }
-        };
-        if let Err(error) = done {
-            tracing::error!(target: "agent", "nothing was reloaded: {error}");
         }
     }
 }

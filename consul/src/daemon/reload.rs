@@ -1,6 +1,5 @@
 //! Reloads the configuration: when an operator asks for it, and with `auto_reload_config` when its files change.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use tokio::task::spawn_blocking;
@@ -12,14 +11,40 @@ use super::definitions::{definitions, replace};
 use super::file_changes::FileChanges;
 use super::watches::Watches;
 use crate::agent::RunningAgent;
-use crate::config::{Config, PortTls, Warning, load};
+use crate::agent::tokens::Tokens;
+use crate::config::fault::Fault;
+use crate::config::{self, Config, Warning, load};
 use crate::{dns, tls, watch};
 
-/// A configuration, and what was read from the files that it names.
+/// How the line about a failed reload begins.
+const NOTHING: &str = "nothing was reloaded";
+const ONLY_TLS: &str = "only certificates were reloaded";
+
+/// A configuration, and its recursors as they have resolved.
 struct Read {
     config: Config,
-    tls: tls::Settings,
     dns: dns::Options,
+}
+
+impl Read {
+    fn new(config: Config) -> Result<Self, DaemonError> {
+        Ok(Self { dns: dns::Options::read(&config)?, config })
+    }
+}
+
+/// What an automatic reload has read. The TLS files do not depend on the rest, so that a broken file lets no certificate expire.
+struct Changed {
+    rest: Result<Read, DaemonError>,
+    tls: tls::Settings,
+    tls_config: Config,
+    withheld: tls::Withheld,
+}
+
+/// Who has begun a reload.
+enum Trigger {
+    /// An operator, whose reload also replaces the TLS settings with these.
+    Operator(Box<tls::Settings>),
+    ChangedFiles,
 }
 
 /// What outlives a reload.
@@ -29,8 +54,22 @@ pub(super) struct Reloader {
     pub(super) watches: Watches,
     /// `None` without `auto_reload_config`.
     changes: Option<FileChanges>,
-    /// The TLS settings in force, of the server port and of HTTPS.
-    ports_tls: [PortTls; 2],
+    /// The configuration whose TLS settings are in force.
+    tls_config: Config,
+}
+
+/// Runs `work` on a thread that may block, with the log of this one.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, DaemonError> {
+    let log = tracing::dispatcher::get_default(Clone::clone);
+    Ok(spawn_blocking(move || tracing::dispatcher::with_default(&log, work)).await?)
+}
+
+fn load_again(words: &[String], running: &Config) -> Result<Config, DaemonError> {
+    let mut config = load(words)?.config;
+    config.keep_role(running);
+    Ok(config)
 }
 
 impl Reloader {
@@ -44,41 +83,105 @@ impl Reloader {
             words: words.to_vec(),
             watches: Watches::default(),
             changes,
-            ports_tls: [agent.config.rpc_tls.clone(), agent.config.https_tls.clone()],
+            tls_config: agent.config.clone(),
         }
     }
 
     /// Reloads because an operator has asked for it.
     ///
     /// # Errors
-    /// The configuration is invalid; nothing was changed.
+    /// The configuration is invalid; nothing was changed. The error may quote values, so it is not for the log.
     pub(super) async fn reload(&mut self) -> Result<(), DaemonError> {
         service::reloading();
+        let changes = self.changes.clone();
         let done = async {
             self.check_files(FileChanges::skip_change).await?;
-            let read = self.read(None).await?;
-            self.apply(read).await
+            let (words, agent) = (self.words.clone(), Arc::clone(&self.agent));
+            let read = blocking(move || {
+                let config = load_again(&words, &agent.config)?;
+                let tls = agent.tls.settings().reload(&config)?;
+                Ok::<_, DaemonError>((Read::new(config)?, Box::new(tls)))
+            });
+            let (read, tls) = read.await??;
+            self.apply(read, Trigger::Operator(tls)).await
         };
         let done = done.await;
+        if done.is_err() {
+            // The automatic reload can still load a renewed certificate.
+            self.changes = changes;
+        }
         service::ready();
         done
     }
 
-    /// Reloads if the files have changed and come to rest.
-    ///
-    /// # Errors
-    /// The changed configuration is invalid; nothing was changed.
-    pub(super) async fn reload_if_changed(&mut self) -> Result<(), DaemonError> {
-        if self.check_files(FileChanges::is_reload_due).await? != Some(true) {
-            return Ok(());
+    /// Reloads for an operator who gets no answer, and logs a failure.
+    pub(super) async fn reload_or_log(&mut self) {
+        if let Err(error) = self.reload().await {
+            self.log_failure(NOTHING, error.faults()).await;
         }
-        // A file that was deleted by accident must not switch the verification of peers off.
-        let read = self.read(Some(self.ports_tls.clone())).await;
+    }
+
+    /// Reloads if the files have changed and come to rest, and logs a failure.
+    pub(super) async fn reload_if_changed(&mut self) {
+        let Changed { rest, tls, tls_config, withheld } = match self.read_changes().await {
+            Ok(Some(changed)) => changed,
+            Ok(None) => return,
+            Err(error) => return self.log_failure(NOTHING, error.faults()).await,
+        };
+        let is_renewed = !tls.has_files_of(&self.agent.tls.settings());
+        if let Err(error) = self.replace_tls(&tls, tls_config) {
+            return self.log_failure(NOTHING, error.faults()).await;
+        }
+        for warning in withheld.warnings {
+            tracing::warn!(target: "agent", "{warning}");
+        }
+        let mut faults = withheld.faults;
+        let done = match rest {
+            Ok(read) if faults.is_empty() => self.apply(read, Trigger::ChangedFiles).await,
+            Ok(_) => Ok(()),
+            Err(error) => Err(error),
+        };
+        faults.extend(done.err().iter().flat_map(DaemonError::faults));
+        if !faults.is_empty() {
+            self.log_failure(if is_renewed { ONLY_TLS } else { NOTHING }, faults).await;
+        }
+    }
+
+    /// Reads all files if they have changed and come to rest.
+    async fn read_changes(&mut self) -> Result<Option<Changed>, DaemonError> {
+        if self.check_files(FileChanges::is_reload_due).await? != Some(true) {
+            return Ok(None);
+        }
+        let (words, agent) = (self.words.clone(), Arc::clone(&self.agent));
+        let mut tls_config = self.tls_config.clone();
+        let changed = blocking(move || {
+            let config = load_again(&words, &agent.config);
+            let mut withheld = tls::Withheld::default();
+            if let Ok(config) = &config {
+                let keys = tls_config.take_certificates(config).into_iter();
+                withheld.warnings.extend(keys.map(|key| Warning::NeedsReload { key }));
+            }
+            let tls = agent.tls.settings().renew(&tls_config, &mut withheld)?;
+            Ok(Changed { rest: config.and_then(Read::new), tls, tls_config, withheld })
+        });
+        let changed = changed.await?;
         // If a file has changed meanwhile, it may have been read half-written.
         if self.check_files(FileChanges::take_change).await? != Some(true) {
-            return Ok(());
+            return Ok(None);
         }
-        self.apply(read?).await
+        changed.map(Some)
+    }
+
+    /// Logs the places of the faults. It takes no error, because the text of one may quote a secret.
+    async fn log_failure(&self, outcome: &'static str, mut faults: Vec<Fault>) {
+        let words = self.words.clone();
+        let log = move || {
+            config::locate(&words, &mut faults);
+            let faults = Vec::from_iter(faults.iter().map(Fault::to_string)).join("; ");
+            tracing::error!(target: "agent", "{outcome}: {faults} (`consul validate` or `consul reload` shows the values)");
+        };
+        // The thread fails only if the agent is ending.
+        let _ = blocking(log).await;
     }
 
     /// Calls `check` on a thread that may block. `None` without `auto_reload_config`.
@@ -92,49 +195,38 @@ impl Reloader {
         Ok(Some(result))
     }
 
-    /// Reads all files. With `kept`, the settings that decide who is trusted stay as they are there.
-    async fn read(&self, kept: Option<[PortTls; 2]>) -> Result<Read, DaemonError> {
-        let (words, tls) = (self.words.clone(), self.agent.tls.settings());
-        let log = tracing::dispatcher::get_default(Clone::clone);
-        let read = spawn_blocking(move || {
-            let mut config = load(&words)?.config;
-            if let Some([rpc, https]) = &kept {
-                let mut keys = config.rpc_tls.keep_trust(rpc);
-                keys.extend(config.https_tls.keep_trust(https));
-                let keys = BTreeSet::from_iter(keys);
-                config.notes.extend(keys.into_iter().map(|key| Warning::NeedsReload { key }));
-            }
-            let tls = tls.reload(&config).inspect_err(|_| {
-                // The error may name a path that was kept, and that no file names any more.
-                let kept =
-                    config.notes.iter().filter(|it| matches!(it, Warning::NeedsReload { .. }));
-                tracing::dispatcher::with_default(&log, || {
-                    kept.for_each(|note| tracing::warn!(target: "agent", "{note}"));
-                });
-            })?;
-            Ok(Read { tls, dns: dns::Options::read(&config)?, config })
-        });
-        read.await?
+    fn replace_tls(&mut self, tls: &tls::Settings, config: Config) -> Result<(), DaemonError> {
+        self.agent.tls.replace(tls)?;
+        if let Some(changes) = &mut self.changes {
+            changes.set_in_force(&config);
+        }
+        self.tls_config = config;
+        Ok(())
     }
 
     /// Applies services, checks, node metadata, watches, ACL tokens, TLS, DNS options, rate limits and the log level.
-    async fn apply(&mut self, Read { config, tls, dns }: Read) -> Result<(), DaemonError> {
-        let agent = &self.agent;
+    async fn apply(
+        &mut self,
+        Read { config, dns }: Read,
+        trigger: Trigger,
+    ) -> Result<(), DaemonError> {
+        let agent = &Arc::clone(&self.agent);
+        let is_automatic = matches!(trigger, Trigger::ChangedFiles);
         let definitions = definitions(&config)?;
         let followed = watch::definition::read(config.watch_definitions())?;
-        // Without a data directory, a reload forgets what requests have registered.
+        // Without a data directory, an operator's reload forgets what requests have registered.
         agent.with_local(|local, now| {
-            replace(local, definitions, agent.persistence.is_some(), now)
+            replace(local, definitions, is_automatic || agent.persistence.is_some(), now)
         })?;
         agent.driver.with(|agent, now| agent.set_node_meta(config.agent.node_meta.clone(), now));
         let (tokens, driver, configured) =
             (agent.tokens.clone(), agent.driver.clone(), config.acl.settings.tokens.clone());
-        let log = tracing::dispatcher::get_default(Clone::clone);
-        let reload = move || tokens.reload(&driver, configured);
-        spawn_blocking(move || tracing::dispatcher::with_default(&log, reload)).await?;
+        let take_tokens = if is_automatic { Tokens::follow } else { Tokens::reload };
+        blocking(move || take_tokens(&tokens, &driver, configured)).await?;
         agent.driver.with(|agent, _| agent.set_rate_limits(config.limits.rates()));
-        agent.tls.replace(&tls)?;
-        self.ports_tls = [config.rpc_tls.clone(), config.https_tls.clone()];
+        if let Trigger::Operator(tls) = trigger {
+            self.replace_tls(&tls, config.clone())?;
+        }
         if let Some(running) = agent.dns.get() {
             running.reload(dns);
         }

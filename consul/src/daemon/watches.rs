@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::task::AbortHandle;
 use uwasa_agent::task;
+use uwasa_consul_core::local::Diagnosis;
 
 use crate::agent::RunningAgent;
 use crate::http;
@@ -13,9 +14,6 @@ use crate::process::{self, Input, Job, Output, Spec};
 use crate::watch::definition::WatchDefinition;
 use crate::watch::handler::{Handler, Http};
 use crate::watch::{Change, Update, Watcher};
-
-/// Bytes of a handler's output that are logged: the last ones.
-const OUTPUT_MAX: usize = 8 << 10;
 
 /// The running watches.
 #[derive(Default)]
@@ -43,76 +41,70 @@ async fn follow(
     WatchDefinition { watch, handler, datacenter, token }: &WatchDefinition,
 ) {
     let own = &agent.config.datacenter;
-    if let Err(error) = watch.check_datacenter(datacenter.as_deref().unwrap_or(own), own) {
-        tracing::error!(target: "agent", "a watch is not started: {error}");
+    let path = watch.path();
+    if watch.check_datacenter(datacenter.as_deref().unwrap_or(own), own).is_err() {
+        tracing::error!(target: "agent", "the watch of {path} is not started: its datacenter cannot be used, because this agent receives only the events of {own}");
         return;
     }
     let mut watcher = Watcher::new(watch);
     loop {
         let target = watcher.target();
         match watcher.update(Ok(http::ask(agent, "GET", &target, Bytes::new(), token).await)) {
-            Update::Change(change) => call(handler, agent, change).await,
+            Update::Change(change) => call(handler, path, agent, change).await,
             Update::Nothing => {}
             Update::Failure { error, pause } => {
-                tracing::warn!(target: "agent", "the watch of {target} waits {pause:?}: {error}");
+                tracing::warn!(target: "agent", "the watch of {path} waits {pause:?}: {}", error.diagnosis());
                 tokio::time::sleep(pause).await;
             }
         }
     }
 }
 
-/// Calls the handler and logs a failure. Dropping the future stops a program.
-async fn call(handler: &Handler, agent: &RunningAgent, change: Change) {
-    match handler {
-        Handler::Program(args) => run(args, change).await,
-        Handler::Http(http) => send(http, agent, change).await,
+/// Calls the handler of the watch of `path`, and logs a failure. Dropping the future stops a program.
+///
+/// The log has more readers than the configuration. So it gets neither the command nor the URL, which may be a webhook's secret, nor
+/// the output, which may repeat the watched values.
+async fn call(handler: &Handler, path: &str, agent: &RunningAgent, change: Change) {
+    let (failure, proxy) = match handler {
+        Handler::Program(args) => (run(args, change).await, None),
+        Handler::Http(http) => {
+            (send(http, agent, change).await, http_client::Proxy::of(&http.url).ok().flatten())
+        }
+    };
+    let way = proxy.map(|proxy| format!(" (through {proxy})")).unwrap_or_default();
+    match failure {
+        Some(diagnosis) => {
+            tracing::error!(target: "agent", "the handler of the watch of {path} has failed: {diagnosis}{way}");
+        }
+        None => {
+            tracing::debug!(target: "agent", "the handler of the watch of {path} has succeeded")
+        }
     }
 }
 
-async fn run(args: &[String], change: Change) {
+/// Runs a program, and returns why it has failed.
+async fn run(args: &[String], change: Change) -> Option<Diagnosis> {
     let index = change.index.to_string();
     let (environment, input) = (&[("CONSUL_INDEX", &*index)], Input::Bytes(change.json.into()));
-    let mut output = Output::new(OUTPUT_MAX);
-    let failure =
-        match Job::start(Spec { args, environment, input, capture: true, supervised: true }) {
-            Ok(mut job) => {
-                let status = job.collect(&mut output).await;
-                job.finish().await;
-                process::failure(status)
-            }
-            Err(error) => Some(error.to_string()),
-        };
-    let output = String::from_utf8_lossy(&output.tail);
-    match failure {
-        Some(error) => {
-            let program = process::shown(args);
-            tracing::error!(target: "agent", "watch: the handler failed: {error}: {output:?} (from {program:?})");
-        }
-        None => tracing::debug!(target: "agent", "watch: the handler said {output:?}"),
-    }
+    let spec = Spec { args, environment, input, capture: true, supervised: true };
+    let Ok(mut job) = Job::start(spec) else { return Some(process::NOT_STARTED) };
+    let status = job.collect(&mut Output::new(0)).await;
+    job.finish().await;
+    process::diagnosis(&status)
 }
 
-async fn send(http: &Http, agent: &RunningAgent, change: Change) {
+/// Sends a request, and returns why it has failed.
+async fn send(http: &Http, agent: &RunningAgent, change: Change) -> Option<Diagnosis> {
     let Http { url, method, timeout, .. } = http;
     let mut headers = http.headers.clone();
     headers.push(("X-Consul-Index".to_owned(), change.index.to_string()));
     let (body, settings) = (change.json.into(), agent.tls.settings());
     let tls = settings.client(http.tls_skip_verify);
     let fetch = Fetch { method, url, headers, body, follow: true, may_use_proxy: true, tls };
-    // The path of a chat service's webhook is its secret, and the log has more readers than the configuration.
-    let shown = http_client::without_path(url);
-    let url = match http_client::Proxy::of(url) {
-        Ok(Some(proxy)) => format!("{shown} through {proxy}"),
-        Ok(None) | Err(_) => shown.into_owned(),
-    };
     match tokio::time::timeout(*timeout, http_client::fetch(&fetch)).await {
-        Ok(Ok(answer)) if (200..300).contains(&answer.status) => {}
-        Ok(Ok(answer)) => {
-            tracing::error!(target: "agent", "watch: {url} answered {} {}", answer.status, answer.reason)
-        }
-        Ok(Err(error)) => tracing::error!(target: "agent", "watch: {url}: {error}"),
-        Err(_) => {
-            tracing::error!(target: "agent", "watch: {url}: no answer within {timeout:?}")
-        }
+        Ok(Ok(answer)) if (200..300).contains(&answer.status) => None,
+        Ok(Ok(answer)) => Some(Diagnosis::HttpStatus(answer.status)),
+        Ok(Err(error)) => Some(error.diagnosis()),
+        Err(_) => Some(Diagnosis::Timeout),
     }
 }

@@ -59,7 +59,8 @@ struct Request {
 enum Error {
     #[error("its job cannot be fetched: status {0} from the KV store")]
     Fetch(u16),
-    #[error("its job cannot be read: {0}")]
+    // The parser's own message may quote the command.
+    #[error("its job cannot be read: it is invalid at column {}", .0.column())]
     Decode(#[from] serde_json::Error),
     #[error(transparent)]
     Report(#[from] ReportError),
@@ -138,7 +139,8 @@ fn launch(request: &Request, session: &str) -> Result<(Job, Option<Script>), Lau
         (_, Some(script)) => script.args.clone(),
         (_, None) => shell::command(request.command.as_deref().unwrap_or_default()),
     };
-    tracing::info!(target: "agent", "remote command of session {session}: {args:?}");
+    // The arguments may be secrets, and more callers can read the log than the job's key.
+    tracing::info!(target: "agent", "remote command of session {session}: {:?}", process::shown(&args));
     let input = Input::Null;
     let spec = Spec { args: &args, environment: &[], input, capture: true, supervised: false };
     Ok((Job::start(spec)?, script))

@@ -391,7 +391,6 @@ pub(crate) async fn ask(
     let index = index.and_then(|(_, index)| index.parse().ok());
     Fetched {
         status: response.status,
-        reason: String::new(),
         index,
         is_filtered: false,
         // A copy, because a watch keeps it, and must not hold the budget.

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use uwasa_agent::go::address::places;
 use uwasa_agent::go::errors::os_text;
+use uwasa_consul_core::local::Diagnosis;
 
 /// How long an address is tried alone before the next one is tried beside it (RFC 8305).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(300);
@@ -20,6 +21,16 @@ pub(crate) enum DialError {
     Resolve(io::Error),
     #[error("dial tcp {address}: connect: {}", os_text(error))]
     Connect { address: String, error: io::Error },
+}
+
+impl DialError {
+    /// The error without the address, for the log.
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
+        match self {
+            Self::Resolve(_) => Diagnosis::Other("the address does not resolve"),
+            Self::Connect { error, .. } => Diagnosis::System(error.kind()),
+        }
+    }
 }
 
 /// The addresses of `host:port`. An empty host is this machine.

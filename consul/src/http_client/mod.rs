@@ -14,6 +14,7 @@ use hyper::ext::ReasonPhrase;
 use hyper_util::rt::TokioIo;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
+use uwasa_consul_core::local::Diagnosis;
 use uwasa_platform_runtime::local;
 
 pub(crate) use crate::fetched::Fetched;
@@ -21,8 +22,8 @@ use crate::stream::Stream;
 use crate::tls::{self, TlsClient, TlsError};
 pub(crate) use dial::{DialError, connect, resolve};
 pub(crate) use proxy::Proxy;
+pub(crate) use request::redacted;
 use request::{Request, RequestError};
-pub(crate) use request::{redacted, without_path};
 
 /// Most redirects that are followed.
 const REDIRECTS_MAX: usize = 10;
@@ -55,6 +56,31 @@ pub(crate) enum Error {
     Redirects,
     #[error("the response body is incomplete: {0}")]
     Body(Box<dyn std::error::Error + Send + Sync>),
+}
+
+impl Error {
+    /// The error for the log. Its own text may quote the URL, a header or a redirect.
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
+        match self {
+            Self::Request(_) | Self::Build(_) => {
+                Diagnosis::Other("the request or a redirect is invalid")
+            }
+            Self::Dial(error) => error.diagnosis(),
+            Self::Unix { error, .. } => Diagnosis::System(error.kind()),
+            Self::Proxy(proxy::ProxyError::Invalid(_)) => {
+                Diagnosis::Other("the proxy variable is no valid URL")
+            }
+            Self::Proxy(proxy::ProxyError::Refused(status)) => {
+                Diagnosis::HttpStatus(status.as_u16())
+            }
+            Self::ProxyConnect { error, .. } => error.diagnosis(),
+            Self::Tls(error) => error.diagnosis(),
+            Self::Http(_) | Self::Body(_) => {
+                Diagnosis::Other("the response is missing, cut off or invalid")
+            }
+            Self::Redirects => Diagnosis::Other("too many redirects"),
+        }
+    }
 }
 
 /// The cause of a hyper error.
@@ -102,13 +128,13 @@ pub(crate) fn verb(method: &str) -> String {
 /// No complete response arrived.
 pub(crate) async fn fetch(fetch: &Fetch<'_>) -> Result<Fetched, Error> {
     let response = follow(fetch, "").await?;
-    let (status, reason) = (response.status().as_u16(), reason(&response));
+    let status = response.status().as_u16();
     let index = response.headers().get("x-consul-index");
     let index = index.and_then(|index| index.to_str().ok()?.parse().ok());
     let is_filtered = response.headers().contains_key("x-consul-results-filtered-by-acls");
     let body = Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await;
     let body = body.map_err(Error::Body)?.to_bytes();
-    Ok(Fetched { status, reason, index, is_filtered, body })
+    Ok(Fetched { status, index, is_filtered, body })
 }
 
 /// The response at the end of the redirects, with its body unread. `server_name`: the TLS name of the first host, if it is

@@ -44,7 +44,7 @@ pub(super) struct Request {
     headers: HeaderMap,
 }
 
-/// A URL without its password, for outputs and logs.
+/// A URL without its password, for outputs and errors.
 pub(crate) fn redacted(url: &str) -> Cow<'_, str> {
     let Some((scheme, rest)) = url.split_once("://") else { return url.into() };
     let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
@@ -53,15 +53,6 @@ pub(crate) fn redacted(url: &str) -> Cow<'_, str> {
         Some((user, _)) => format!("{scheme}://{user}:***{}", &rest[at..]).into(),
         None => url.into(),
     }
-}
-
-/// A URL without its password, path and query, for logs. That of a Unix socket stays whole.
-pub(crate) fn without_path(url: &str) -> Cow<'_, str> {
-    let Some((scheme, rest)) = url.split_once("://").filter(|(scheme, _)| *scheme != "unix") else {
-        return url.into();
-    };
-    let length = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    redacted(&url[..scheme.len() + "://".len() + length])
 }
 
 /// Whether a header is meant for one origin, and must not follow a redirect to another.
@@ -264,13 +255,6 @@ mod tests {
         assert!(!follows(307, "http://a/", true) && !follows(308, "http://b/", true));
         assert!(follows(307, "https://b/", true) && follows(307, "http://a/", false));
         assert!(follows(302, "http://a/", true), "this redirect drops the body");
-    }
-
-    #[test]
-    fn the_secret_path_of_a_webhook_is_not_logged() {
-        assert_eq!(without_path("https://u:p@a:1/hooks/secret"), "https://u:***@a:1");
-        assert_eq!(without_path("http://a?key=secret"), "http://a");
-        assert_eq!(without_path("unix:///run/s:/x"), "unix:///run/s:/x");
     }
 
     #[test]

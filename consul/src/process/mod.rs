@@ -18,6 +18,7 @@ use uwasa_agent::go::errors::os_text;
 use uwasa_agent::handlers::Script;
 use uwasa_agent::handlers::process::{self, Program, Running};
 pub(crate) use uwasa_agent::handlers::process::{Output, StartError};
+use uwasa_consul_core::local::Diagnosis;
 use uwasa_platform_runtime::process::{Group, Scope, Stopping, Terminal, Watchdog};
 use uwasa_platform_runtime::signal::Signal;
 
@@ -52,7 +53,8 @@ pub(crate) struct Spec<'a> {
 pub(crate) fn shown(args: &[String]) -> String {
     match args {
         [_shell, option, line] if option == "-c" => Script::new(line).to_string(),
-        _ => args.first().cloned().unwrap_or_default(),
+        // By mistake, the first element may be a whole command line.
+        _ => args.first().map(|program| Script::new(program).to_string()).unwrap_or_default(),
     }
 }
 
@@ -221,4 +223,17 @@ pub(crate) fn check(status: io::Result<ExitStatus>) -> Result<(), JobError> {
 /// The message of [`check`]'s error, if any.
 pub(crate) fn failure(status: io::Result<ExitStatus>) -> Option<String> {
     check(status).err().map(|error| error.to_string())
+}
+
+/// What the log says about a job that does not start. The error itself quotes the command.
+pub(crate) const NOT_STARTED: Diagnosis = Diagnosis::Other("the program cannot be started");
+
+/// What the log says about a job that has ended; `None` if it has succeeded.
+pub(crate) fn diagnosis(status: &io::Result<ExitStatus>) -> Option<Diagnosis> {
+    match status.as_ref().map(ExitStatus::code) {
+        Ok(Some(0)) => None,
+        Ok(Some(code)) => Some(Diagnosis::ExitStatus(code)),
+        Ok(None) => Some(Diagnosis::Other("a signal has ended the program")),
+        Err(error) => Some(Diagnosis::System(error.kind())),
+    }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::sign::CertifiedKey;
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -30,6 +31,9 @@ pub(crate) struct ClientOptions {
     pub(crate) ca_pem: String,
     pub(crate) certificate: Named,
     pub(crate) key: Named,
+    /// CAs and a certificate that are loaded already, for a client that names no files.
+    pub(crate) authorities: Option<RootCertStore>,
+    pub(crate) own: Option<CertifiedKey>,
     /// The name to verify, if it is not the host of the address.
     pub(crate) server_name: String,
     /// Accept any certificate.
@@ -87,6 +91,8 @@ impl ClientOptions {
         let known = files::authorities(ca_file, ca_path, used, &mut problems);
         let known = if self.ca_pem.is_empty() { known } else { Some(of_pem(&self.ca_pem)?) };
         let own = files::own([certificate, key], None, used, &mut problems);
+        let known = known.or_else(|| self.authorities.clone());
+        let own = own.or_else(|| self.own.clone());
         problems.extend(TlsConflict::of_pair(certificate, key).map(Into::into));
         if !problems.is_empty() {
             return Err(TlsError::Files(problems));

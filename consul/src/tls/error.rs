@@ -7,9 +7,11 @@ use rustls::client::VerifierBuilderError;
 use rustls::pki_types::pem;
 use thiserror::Error;
 use uwasa_agent::go::errors::os_text;
+use uwasa_consul_core::local::Diagnosis;
 
 use super::explain::Validity;
-use crate::config::{TlsConflict, listed};
+use crate::config::fault::Fault;
+use crate::config::{TlsConflict, listed, unreadable};
 
 #[derive(Debug, Error)]
 pub(crate) enum TlsError {
@@ -42,6 +44,29 @@ pub(crate) enum TlsError {
     Task(#[from] tokio::task::JoinError),
 }
 
+impl TlsError {
+    /// Why a check or a handler has no TLS connection, for the log.
+    pub(crate) fn diagnosis(&self) -> Diagnosis {
+        let Self::Handshake { error, .. } = self else {
+            return Diagnosis::Other("TLS cannot be set up");
+        };
+        match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(_)) => {
+                Diagnosis::Other("the target's certificate is not accepted")
+            }
+            _ => Diagnosis::Other("the TLS handshake has failed"),
+        }
+    }
+
+    /// The problems of the agent's settings, for the log.
+    pub(crate) fn faults(&self) -> Vec<Fault> {
+        let (Self::Settings(all) | Self::Files(all)) = self else {
+            return vec![Fault::new("TLS cannot be set up")];
+        };
+        all.iter().map(SettingError::fault).collect()
+    }
+}
+
 /// What is wrong with one configuration key or flag.
 #[derive(Debug, Error)]
 pub(crate) enum SettingError {
@@ -51,6 +76,33 @@ pub(crate) enum SettingError {
     File { setting: &'static str, error: FileError },
     #[error("verify_server_hostname: {0} is not a valid DNS name: change datacenter or domain")]
     ServerName(String),
+}
+
+impl SettingError {
+    /// The problem for the log. It has no path, because a private key may stand in the place of one.
+    pub(crate) fn fault(&self) -> Fault {
+        let (setting, error) = match self {
+            Self::Conflict(conflict) => return conflict.fault(),
+            Self::ServerName(_) => return Fault::of_key("domain", "it makes no valid server name"),
+            Self::File { setting, error } => (setting, error),
+        };
+        let problem = match error {
+            FileError::Unreadable(_, error) | FileError::UnreadableDir(_, error) => {
+                unreadable(error)
+            }
+            FileError::EmptyDir(_) => "the directory has no files",
+            FileError::NoCertificate(_) => "the file has no certificate",
+            FileError::NoKey(_) => "the file has no key",
+            FileError::Encrypted(_) => "the key has a passphrase",
+            FileError::Damaged(..) => "the file is damaged",
+            FileError::Outdated(_, Validity::Expired(_)) => "the certificate has expired",
+            FileError::Outdated(_, Validity::NotYetValid(_)) => "the certificate is not valid yet",
+            FileError::Unusable(..) => "the certificate cannot be used",
+            FileError::KeyMismatch { .. } => "the key is not that of the certificate",
+            FileError::UnusableKey(..) => "the key cannot be used",
+        };
+        Fault::of_key(setting, problem)
+    }
 }
 
 /// What is wrong with a file.

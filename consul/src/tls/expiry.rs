@@ -20,7 +20,7 @@ pub(super) enum Usage {
     Skipped,
 }
 
-#[derive(PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 struct Loaded {
     usage: Usage,
     path: PathBuf,
@@ -46,7 +46,7 @@ impl Loaded {
 }
 
 /// The certificates that were read at the start or at one reload.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Certificates {
     loaded: Vec<Loaded>,
     previous: Vec<(Usage, CertificateDer<'static>)>,
@@ -74,6 +74,19 @@ impl Certificates {
             Loaded { usage, path: path.to_owned(), der: der.clone(), subject, expires, lifetime };
         if !self.loaded.contains(&loaded) {
             self.loaded.push(loaded);
+        }
+    }
+
+    /// Adds those certificates of `other` that `is_wanted` accepts.
+    pub(super) fn adopt(
+        &mut self,
+        other: &Self,
+        is_wanted: impl Fn(Usage, &CertificateDer<'static>) -> bool,
+    ) {
+        for loaded in &other.loaded {
+            if is_wanted(loaded.usage, &loaded.der) && !self.loaded.contains(loaded) {
+                self.loaded.push(loaded.clone());
+            }
         }
     }
 

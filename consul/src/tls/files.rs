@@ -53,7 +53,7 @@ fn key(path: &Path) -> Result<PrivateKeyDer<'static>, FileError> {
 }
 
 /// Verifies a chain as a peer that trusts these CAs would.
-fn verify(
+pub(super) fn verify(
     certificates: &[CertificateDer<'_>],
     authorities: &RootCertStore,
 ) -> Result<(), CertificateError> {

@@ -1,6 +1,7 @@
 //! TLS: the current settings, and the logging of refused connections.
 
 mod client;
+mod credentials;
 mod error;
 mod expiry;
 mod explain;
@@ -23,6 +24,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use tokio::sync::watch;
 
 pub(crate) use client::{ClientOptions, TlsClient};
+pub(crate) use credentials::Withheld;
 pub(crate) use error::TlsError;
 pub(crate) use explain::{refusal, refused};
 pub(crate) use files::check_pair;

@@ -17,12 +17,13 @@ use rustls::{
 use uwasa_consul_core::doctor::{Certificate, CertificateKind};
 
 use super::client::{ClientOptions, TlsClient};
+use super::credentials::{Credentials, PeerChecks, Withheld};
 use super::error::SettingError;
 use super::expiry::{Certificates, Usage};
 use super::issued::{Issued, refuse_as_server, without_clients_ca};
 use super::peer::{Handshake, Peer, Role};
 use super::verify::ServerVerifier;
-use super::{TlsError, files, provider, provider_with};
+use super::{TlsError, provider, provider_with};
 use crate::config::{self, Config, PortTls};
 
 /// The TLS settings of all connections. The default is no TLS.
@@ -57,7 +58,7 @@ pub(crate) struct Settings {
     pub(crate) awaits_certificate: bool,
     /// What the files hold, which [`Self::with`] adds to.
     rpc_files: Credentials,
-    has_https_files: bool,
+    https_files: Credentials,
     pub(super) automatic: Automatic,
 }
 
@@ -80,20 +81,10 @@ struct ClientPolicy {
     curves: String,
 }
 
-/// The contents of the files of a port.
-#[derive(Clone, Debug, Default)]
-struct Credentials {
-    authorities: Option<RootCertStore>,
-    own: Option<CertifiedKey>,
-}
-
-impl Credentials {
-    fn read(port: &PortTls, used: &mut Certificates, problems: &mut Vec<SettingError>) -> Self {
-        let authorities = files::authorities(&port.ca_file, &port.ca_path, used, problems);
-        let own =
-            files::own([&port.cert_file, &port.key_file], authorities.as_ref(), used, problems);
-        Self { authorities, own }
-    }
+fn have_same_files(one: &PortTls, other: &PortTls) -> bool {
+    let [one, other] =
+        [one, other].map(|port| [&port.ca_file, &port.ca_path, &port.cert_file, &port.key_file]);
+    one == other
 }
 
 fn client_verifier(known: RootCertStore) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
@@ -157,29 +148,63 @@ impl Settings {
     /// # Errors
     /// All problems found.
     pub(crate) fn reload(&self, config: &Config) -> Result<Self, TlsError> {
-        let mut certificates = self.certificates.successor();
         let mut problems: Vec<SettingError> =
             config::tls_conflicts(config).into_iter().map(Into::into).collect();
-        let (rpc, https) = (config.rpc_tls.clone(), config.https_tls.clone());
-        let rpc_credentials = Credentials::read(&rpc, &mut certificates, &mut problems);
-        let files_of = |port: &PortTls| {
-            [&port.ca_file, &port.ca_path, &port.cert_file, &port.key_file].map(Clone::clone)
-        };
-        let https_credentials = if files_of(&https) == files_of(&rpc) {
-            rpc_credentials.clone()
+        let (rpc, https) = (&config.rpc_tls, &config.https_tls);
+        let rpc_files = Credentials::read(rpc, &self.certificates, &mut problems);
+        let https_files = if have_same_files(https, rpc) {
+            rpc_files.clone()
         } else {
-            Credentials::read(&https, &mut certificates, &mut problems)
+            Credentials::read(https, &self.certificates, &mut problems)
         };
-        let server =
-            rpc.verify_server_hostname.map(|_| name(&config.datacenter, &config.dns.domain));
-        let server = server.and_then(|name| name.map_err(|error| problems.push(error)).ok());
+        problems.extend(server_name(config).err());
         if !problems.is_empty() {
             return Err(TlsError::Settings(problems));
         }
+        Self::build(config, rpc_files, https_files)
+    }
 
-        let rpc_clients = ClientPolicy::new(&rpc, &rpc_credentials)?;
-        let https_clients = ClientPolicy::new(&https, &https_credentials)?;
-        let Credentials { authorities, own } = rpc_credentials.clone();
+    /// The settings after an automatic reload, which only adds CAs and renews certificates. `config` must be the configuration of
+    /// these settings, but for the paths of the certificates and keys. A file that cannot be used holds back no other.
+    ///
+    /// # Errors
+    /// rustls refuses the result.
+    pub(crate) fn renew(&self, config: &Config, withheld: &mut Withheld) -> Result<Self, TlsError> {
+        let (rpc, https) = (&config.rpc_tls, &config.https_tls);
+        let switches = [rpc.verify_incoming, rpc.verify_outgoing, rpc.verify_server_hostname];
+        let checks = PeerChecks {
+            issuer: switches.iter().any(Option::is_some),
+            name: if config.server { self.server.as_ref() } else { None },
+        };
+        let rpc_files = self.rpc_files.renew(rpc, checks, withheld);
+        let https_files =
+            if have_same_files(https, rpc) && self.https_files.is_like(&self.rpc_files) {
+                rpc_files.clone()
+            } else {
+                // The callers of HTTPS have CAs of their own.
+                self.https_files.renew(https, PeerChecks::default(), withheld)
+            };
+        withheld.warnings.dedup();
+        Self::build(config, rpc_files, https_files)
+    }
+
+    /// Whether both have the same certificates and CAs.
+    pub(crate) fn has_files_of(&self, other: &Self) -> bool {
+        self.rpc_files.is_like(&other.rpc_files) && self.https_files.is_like(&other.https_files)
+    }
+
+    fn build(
+        config: &Config,
+        rpc_credentials: Credentials,
+        https_credentials: Credentials,
+    ) -> Result<Self, TlsError> {
+        let (rpc, https) = (&config.rpc_tls, &config.https_tls);
+        let server = server_name(config).map_err(|error| TlsError::Settings(vec![error]))?;
+        let mut certificates = rpc_credentials.used.clone();
+        certificates.adopt(&https_credentials.used, |_, _| true);
+        let rpc_clients = ClientPolicy::new(rpc, &rpc_credentials)?;
+        let https_clients = ClientPolicy::new(https, &https_credentials)?;
+        let Credentials { authorities, own, .. } = rpc_credentials.clone();
         let anyone = ClientPolicy { verifier: None, ..rpc_clients.clone() };
         let anonymous = own.clone().filter(|_| config.server).map(|own| anyone.serve(own));
         let incoming = own.clone().filter(|_| config.server).map(|own| rpc_clients.serve(own));
@@ -204,10 +229,12 @@ impl Settings {
             incoming: incoming.transpose()?,
             anonymous: anonymous.transpose()?,
             awaits_certificate: config.requests_certificate() && rpc_credentials.own.is_none(),
-            rpc_files: rpc_credentials,
-            has_https_files: https_credentials.own.is_some(),
             automatic: Automatic::default(),
-            https: https_credentials.own.map(|own| https_clients.serve_https(own)).transpose()?,
+            https: https_credentials
+                .own
+                .clone()
+                .map(|own| https_clients.serve_https(own))
+                .transpose()?,
             rpc_clients,
             https_clients,
             servers,
@@ -216,9 +243,11 @@ impl Settings {
             server,
             datacenter: config.datacenter.clone(),
             domain: config.dns.domain.clone(),
-            client: TlsClient::new(client(config, &rpc, false)).into(),
-            insecure_client: TlsClient::new(client(config, &rpc, true)).into(),
+            client: TlsClient::new(client(config, &rpc_credentials, false)).into(),
+            insecure_client: TlsClient::new(client(config, &rpc_credentials, true)).into(),
             certificates: certificates.into(),
+            rpc_files: rpc_credentials,
+            https_files: https_credentials,
         })
     }
 
@@ -238,13 +267,13 @@ impl Settings {
                 Arc::make_mut(outgoing).client_auth_cert_resolver =
                     Arc::new(SingleCertAndKey::from(own.clone()));
             }
-            if !self.has_https_files {
+            if self.https_files.own.is_none() {
                 next.https = Some(self.https_clients.serve_https(own.clone())?);
             }
         }
         if automatic.ca != self.automatic.ca
             && self.verifies()
-            && let Credentials { authorities: Some(mut known), own: Some(own) } =
+            && let Credentials { authorities: Some(mut known), own: Some(own), .. } =
                 self.rpc_files.clone()
         {
             automatic.ca.iter().try_for_each(|ca| known.add(ca.clone()))?;
@@ -381,9 +410,9 @@ impl Settings {
     }
 }
 
-/// The client options of checks and watches: the system's CAs, or with `enable_agent_tls_for_checks` the agent's own
-/// files.
-fn client(config: &Config, own: &PortTls, skip_verify: bool) -> ClientOptions {
+/// The client options of checks and watches: the system's CAs, or with `enable_agent_tls_for_checks` the CAs and the
+/// certificate that the agent has loaded.
+fn client(config: &Config, files: &Credentials, skip_verify: bool) -> ClientOptions {
     let remedy =
         "install its CA on this host, or see tls_skip_verify and enable_agent_tls_for_checks";
     let options = ClientOptions { skip_verify, remedy, ..ClientOptions::default() };
@@ -391,13 +420,17 @@ fn client(config: &Config, own: &PortTls, skip_verify: bool) -> ClientOptions {
         return options;
     }
     ClientOptions {
-        ca_file: own.ca_file.clone(),
-        ca_path: own.ca_path.clone(),
-        certificate: own.cert_file.clone(),
-        key: own.key_file.clone(),
-        tls13_only: own.tls13_only(),
+        authorities: files.authorities.clone(),
+        own: files.own.clone(),
+        tls13_only: config.rpc_tls.tls13_only(),
         ..options
     }
+}
+
+/// The name that servers must prove, if the configuration asks for that.
+fn server_name(config: &Config) -> Result<Option<ServerName<'static>>, SettingError> {
+    let asked = config.rpc_tls.verify_server_hostname;
+    asked.map(|_| name(&config.datacenter, &config.dns.domain)).transpose()
 }
 
 /// The name in server certificates, such as `server.dc1.consul`.

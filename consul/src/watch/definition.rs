@@ -36,8 +36,10 @@ pub(crate) fn read(all: &[Value]) -> Result<Vec<WatchDefinition>, WatchError> {
         Ok(WatchDefinition { watch, handler: handler?, datacenter, token })
     };
     all.iter()
-        .map(|value| {
+        .enumerate()
+        .map(|(index, value)| {
             one(value).map_err(|error| WatchError::Definition {
+                index,
                 definition: without_secrets(value),
                 error: Box::new(error),
             })

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 use thiserror::Error;
+use uwasa_consul_core::local::Diagnosis;
 
 use crate::fetched::StatusError;
 
@@ -17,11 +18,22 @@ pub(crate) enum QueryError {
     Decode { target: String, error: serde_json::Error },
 }
 
+impl QueryError {
+    /// The error for the log. Its own text may quote the watch's filter or a stored value.
+    pub(crate) const fn diagnosis(&self) -> Diagnosis {
+        match self {
+            Self::Request(_) => Diagnosis::Other("no response has arrived"),
+            Self::Status(error) => Diagnosis::HttpStatus(error.status),
+            Self::Decode { .. } => Diagnosis::Other("the response cannot be decoded"),
+        }
+    }
+}
+
 /// Why the definition of a watch is invalid.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 pub(crate) enum WatchError {
     #[error("Failed to parse watch ({definition}): {error}")]
-    Definition { definition: Value, error: Box<Self> },
+    Definition { index: usize, definition: Value, error: Box<Self> },
     #[error("it must be an object")]
     NotAnObject,
     #[error("Expecting {name} to be {expected}, not {found}")]

@@ -125,6 +125,11 @@ impl Watch {
         self
     }
 
+    /// The path that it reads, by which the log names it. The parameters are left out, because a filter may hold any value.
+    pub(crate) fn path(&self) -> &str {
+        self.target.split_once('?').map_or(&self.target, |(path, _)| path)
+    }
+
     /// Refuses to watch the events of another datacenter: the agent would answer with its own.
     ///
     /// # Errors

@@ -62,13 +62,7 @@ fn seen(update: Update) -> Result<Option<Change>, Duration> {
 }
 
 fn response(index: u64, body: &'static str) -> Result<Fetched, QueryError> {
-    Ok(Fetched {
-        status: 200,
-        reason: String::new(),
-        index: Some(index),
-        is_filtered: false,
-        body: body.into(),
-    })
+    Ok(Fetched { status: 200, index: Some(index), is_filtered: false, body: body.into() })
 }
 
 #[test]
@@ -109,13 +103,8 @@ fn only_new_events_are_delivered() {
         (5, format!("[{one}]"), format!("[{one}]\n")),
         (3, format!("[{one},{two}]"), format!("[{two}]\n")),
     ] {
-        let result = Fetched {
-            status: 200,
-            reason: String::new(),
-            index: Some(index),
-            is_filtered: false,
-            body: body.into(),
-        };
+        let result =
+            Fetched { status: 200, index: Some(index), is_filtered: false, body: body.into() };
         assert_eq!(
             seen(watcher.update(Ok(result))),
             Ok(Some(Change { index, json: delivered.into_bytes() }))

@@ -8,6 +8,7 @@ use uwasa_consul_core::http::TokenKind;
 
 use super::RawConfig;
 use super::declare::key;
+use super::fault::{Fault, INVALID};
 
 const TOKENS: [(TokenKind, &[&str]); 6] = [
     (TokenKind::Default, &[key!("acl.tokens.default"), key!("acl_token")]),
@@ -42,6 +43,19 @@ pub enum AclError {
     Anonymous { key: &'static str },
     #[error("{key} cannot be {value:?}: use only [a-z0-9-_]")]
     Datacenter { key: &'static str, value: String },
+}
+
+impl AclError {
+    /// The problem for the log.
+    pub const fn fault(&self) -> Fault {
+        match *self {
+            Self::NotEnabled { key, .. } => Fault::of_key(key, "it needs acl.enabled"),
+            Self::Policy { key, .. }
+            | Self::Hidden { key }
+            | Self::Anonymous { key }
+            | Self::Datacenter { key, .. } => Fault::of_key(key, INVALID),
+        }
+    }
 }
 
 /// The ACL settings of an agent.

@@ -1,5 +1,6 @@
 //! The service and check definitions of the files, as an agent registers them.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use thiserror::Error;
@@ -30,13 +31,14 @@ pub struct Definitions {
     pub conflicts: Vec<String>,
 }
 
-/// A definition that an agent does not start with.
+/// A definition that an agent does not start with. `index` is its place in the merged configuration. Only an owned `why` may quote a
+/// value.
 #[derive(Debug, Error)]
 pub enum InvalidDefinition {
     #[error("service {name:?}: {why}")]
-    Service { name: String, why: String },
+    Service { index: usize, name: String, why: Cow<'static, str> },
     #[error("check {id:?}: {why}")]
-    Check { id: String, why: String },
+    Check { index: usize, id: String, why: Cow<'static, str> },
 }
 
 impl Definitions {
@@ -49,34 +51,36 @@ impl Definitions {
         let mut conflicts = Vec::new();
         let mut admit = |check: &mut CheckSpec| {
             if check.is_script() && !scripts {
-                return Err("Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or 'enable_local_script_checks' to true".to_owned());
+                return Err("Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or 'enable_local_script_checks' to true".into());
             }
             conflicts.extend(check.conflict());
             check.limit_output(config.output_max);
             Ok(())
         };
         let mut services = raw.services.clone();
-        for spec in &mut services {
+        for (index, spec) in services.iter_mut().enumerate() {
             let name = spec.service.name.clone();
-            let failed = |why| InvalidDefinition::Service { name: name.clone(), why };
+            let failed = |why| InvalidDefinition::Service { index, name: name.clone(), why };
             if name.is_empty() {
-                return Err(failed("Service name missing".to_owned()));
+                return Err(failed("Service name missing".into()));
             }
             spec.checks
                 .iter_mut()
                 .try_for_each(&mut admit)
-                .and_then(|()| spec.check())
+                .and_then(|()| spec.check().map_err(Cow::Owned))
                 .map_err(failed)?;
         }
         let mut checks = raw.checks.clone();
-        for spec in &mut checks {
+        for (index, spec) in checks.iter_mut().enumerate() {
             let id = spec.definition.id.clone();
-            let failed = |why| InvalidDefinition::Check { id: id.clone(), why };
+            let failed = |why| InvalidDefinition::Check { index, id: id.clone(), why };
             if id.is_empty() {
-                return Err(failed("CheckID missing: a check needs a name or an id".to_owned()));
+                return Err(failed("CheckID missing: a check needs a name or an id".into()));
             }
             admit(spec).map_err(failed)?;
-            spec.definition.check().map_err(|why| failed(format!("Check is not valid: {why}")))?;
+            spec.definition
+                .check()
+                .map_err(|why| failed(format!("Check is not valid: {why}").into()))?;
         }
         Ok(Self { services, checks, conflicts })
     }

@@ -1,10 +1,13 @@
 //! Why a file or a value is rejected. Where Consul has the same error, `Display` gives its text.
 
 use std::fmt::{self, Display};
+use std::path::Path;
 
 use thiserror::Error;
 use uwasa_consul_core::fields::FieldError;
 
+use super::declare::key;
+use super::fault::{Definition, Fault, INVALID};
 use super::syntax::{Cause, Position, SyntaxError};
 
 /// Most problems, and most warnings, that are shown for one file.
@@ -22,6 +25,18 @@ pub enum ParseError {
 }
 
 impl ParseError {
+    /// The problems of the file at `path`, for the log.
+    pub fn faults(&self, path: &Path) -> Vec<Fault> {
+        match self {
+            Self::Syntax(error) => vec![Fault::of_syntax(path, error)],
+            Self::Keys(errors) => Vec::from_iter(errors.first.iter().map(|key| {
+                let problem =
+                    if key.error.reason.is_some() { INVALID } else { "the key is unknown" };
+                Fault::of_field(path, key.position, &key.error.path, problem)
+            })),
+        }
+    }
+
     /// The error without the misplaced values that it quotes: they may be secrets. Keys and positions remain.
     #[must_use]
     pub fn without_values(mut self) -> Self {
@@ -45,12 +60,17 @@ impl ParseError {
 pub struct KeyError {
     pub(super) error: FieldError,
     pub(super) position: Option<Position>,
+    /// Whether the message leaves the position out.
+    pub(super) is_plain: bool,
 }
 
 impl Display for KeyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(uwasa_core::text::start(&self.error.to_string(), PROBLEM_BYTES_MAX))?;
-        self.position.map_or(Ok(()), |position| write!(f, " ({position})"))
+        match self.position {
+            Some(position) if !self.is_plain => write!(f, " ({position})"),
+            Some(_) | None => Ok(()),
+        }
     }
 }
 
@@ -95,11 +115,11 @@ pub enum ValueError {
     #[error("node_meta invalid: {reason}")]
     NodeMeta { reason: String },
     #[error("invalid meta for service {service}: {reason}")]
-    ServiceMeta { service: String, reason: String },
+    ServiceMeta { index: usize, service: String, reason: String },
     #[error(
         "Invalid weight definition for service {service}: {status} must be between {minimum} and 65535"
     )]
-    Weight { service: String, status: &'static str, minimum: i64 },
+    Weight { index: usize, service: String, status: &'static str, minimum: i64 },
     #[error("Advertise address cannot be 0.0.0.0, :: or [::]")]
     AdvertiseAny,
     #[error("{key} cannot be \"{value}\": it must be an IP address")]
@@ -116,6 +136,43 @@ pub enum ValueError {
     SocketMode(String),
     #[error("{key}: {name:?} is not in {file}: use a name from there, or a numeric ID")]
     SocketOwner { key: &'static str, name: String, file: &'static str },
+}
+
+impl ValueError {
+    /// The problem for the log.
+    pub const fn fault(&self) -> Fault {
+        let (key, problem) = match *self {
+            Self::NoDataDir => (key!("data_dir"), "it cannot be empty"),
+            Self::Datacenter(_) => (key!("datacenter"), INVALID),
+            Self::BootstrapInDevMode => (key!("bootstrap_expect"), "it is not allowed with -dev"),
+            Self::ServerOnly { .. } => (key!("server"), "bootstrap and bootstrap_expect need it"),
+            Self::BootstrapTwice => (key!("bootstrap"), "it contradicts bootstrap_expect"),
+            Self::RaftMultiplier(_) => (key!("performance.raft_multiplier"), INVALID),
+            Self::RequestLimitsMode(_) => (key!("limits.request_limits.mode"), INVALID),
+            Self::LogLevel(_) => (key!("log_level"), INVALID),
+            Self::UiAndUiDir => (key!("ui_dir"), "it contradicts ui"),
+            Self::GossipKeyEncoding { .. } | Self::GossipKeyLength(_) => (key!("encrypt"), INVALID),
+            Self::NodeMeta { .. } => (key!("node_meta"), INVALID),
+            Self::AdvertiseAny => (key!("advertise_addr"), INVALID),
+            Self::NoLanPort => (key!("ports.serf_lan"), INVALID),
+            Self::PortConflict { .. } => ("ports", "two listeners have the same port"),
+            Self::SocketMode(_) => (key!("unix_sockets.mode"), INVALID),
+            Self::Negative { key, .. }
+            | Self::TooLarge { key, .. }
+            | Self::NegativeDuration { key }
+            | Self::Address { key, .. }
+            | Self::ListenAddress { key, .. }
+            | Self::Port { key, .. }
+            | Self::SocketOwner { key, .. } => (key, INVALID),
+            Self::ServiceMeta { index, .. } => {
+                return Fault::of_definition(Definition::Service, index, "its meta is invalid");
+            }
+            Self::Weight { index, .. } => {
+                return Fault::of_definition(Definition::Service, index, "its weights are invalid");
+            }
+        };
+        Fault::of_key(key, problem)
+    }
 }
 
 /// The first [`SHOWN_MAX`] errors, and the number of all.

@@ -1,6 +1,6 @@
 //! One configuration file: its format, its settings, and its problems with line and column.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use uwasa_consul_core::fields::{FieldError, Fields, Style};
@@ -8,6 +8,7 @@ use uwasa_consul_core::fields::{FieldError, Fields, Style};
 use super::RawConfig;
 use super::decode::decode;
 use super::error::{KeyError, ParseError, SHOWN_MAX, Summary};
+use super::fault::Document;
 use super::syntax::{self, Node, Position};
 
 /// A file without problems.
@@ -34,6 +35,13 @@ pub fn parse(text: &str, is_hcl: bool) -> Result<File, ParseError> {
     let (root, repeated) = tree(text, is_hcl)?;
     let raw = decode(root.to_value()).map_err(|errors| locate(text, &root, errors))?;
     Ok(File { value: root.to_value(), raw, is_blank: text.trim().is_empty(), repeated })
+}
+
+/// Parses a file for the search of keys in it; `None` if it is invalid.
+pub fn document(path: PathBuf, text: String, is_hcl: bool) -> Option<Document> {
+    let (root, _) = tree(&text, is_hcl).ok()?;
+    let raw = decode(root.to_value()).ok()?;
+    Some(Document { path, text, root, raw })
 }
 
 /// Passes the top-level block `name` to `read`, and skips the rest of the file. Returns the keys that the file repeats, or
@@ -77,8 +85,8 @@ fn locate(text: &str, root: &Node, errors: Vec<FieldError>) -> ParseError {
     ParseError::Keys(Summary::new(errors.into_iter().map(|error| {
         // For an unknown key in a file of one line, the message is Consul's byte for byte.
         let is_plain = error.path.is_empty() || is_one_line && error.reason.is_none();
-        let offset = syntax::locate(root, &error.path, &error.indexes).filter(|_| !is_plain);
-        KeyError { error, position: offset.map(|at| Position::of(text, at)) }
+        let offset = syntax::locate(root, &error.path, &error.indexes);
+        KeyError { error, position: offset.map(|at| Position::of(text, at)), is_plain }
     })))
 }
 

@@ -5,6 +5,7 @@ pub mod declare;
 mod decode;
 pub mod definitions;
 pub mod error;
+pub mod fault;
 pub mod file;
 pub mod keys;
 mod reasons;

@@ -60,15 +60,23 @@ pub fn gossip_key(raw: &RawConfig) -> Result<(), ValueError> {
 
 /// Checks the metadata and weights of services. Other problems are reported when the agent starts.
 pub fn services(raw: &RawConfig) -> Result<(), ValueError> {
-    for ServiceSpec { service, .. } in &raw.services {
-        check_meta(&service.meta)
-            .map_err(|reason| ValueError::ServiceMeta { service: service.name.clone(), reason })?;
+    for (index, ServiceSpec { service, .. }) in raw.services.iter().enumerate() {
+        check_meta(&service.meta).map_err(|reason| ValueError::ServiceMeta {
+            index,
+            service: service.name.clone(),
+            reason,
+        })?;
         let weights = service.weights;
         for (status, weight, minimum) in
             [("Passing", weights.passing, 1), ("Warning", weights.warning, 0)]
         {
             if !(minimum..=65_535).contains(&weight) {
-                return Err(ValueError::Weight { service: service.name.clone(), status, minimum });
+                return Err(ValueError::Weight {
+                    index,
+                    service: service.name.clone(),
+                    status,
+                    minimum,
+                });
             }
         }
     }

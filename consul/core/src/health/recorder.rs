@@ -82,6 +82,7 @@ impl Recorder {
                 if seen.condition.health != Health::Passing {
                     seen.condition.why =
                         format!("a backup was restored: {}", seen.condition.why).into();
+                    seen.grounds.is_restored = true;
                 }
                 self.record(seen, Onset::Transition, wall, leads);
             }
@@ -128,10 +129,11 @@ impl Recorder {
         self.record(seen, onset, update.wall, update.leads);
     }
 
-    fn record(&mut self, seen: Observation, onset: Onset, wall: u64, leads: bool) {
+    fn record(&mut self, mut seen: Observation, onset: Onset, wall: u64, leads: bool) {
         let Some(kept) = &mut self.kept else { return };
+        let grounds = std::mem::take(&mut seen.grounds);
         if let Some(key) = kept.record(seen, onset).filter(|_| leads) {
-            self.log.write(&key, &kept.past.records[&key], wall);
+            self.log.write(&key, &kept.past.records[&key], &grounds, wall);
         }
         kept.shrink_to(self.bytes_max);
     }

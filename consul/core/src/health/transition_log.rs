@@ -4,6 +4,7 @@ use uwasa_core::time::SECOND;
 
 use super::Health;
 use super::past::{Key, Onset, Record};
+use crate::store::Grounds;
 
 const WINDOW: u64 = 60 * SECOND;
 /// The most lines in a window: for all instances, and for one, so that a flapping check leaves room for the others.
@@ -19,10 +20,8 @@ pub(super) struct TransitionLog {
 
 impl TransitionLog {
     /// Logs the last change of a record.
-    pub(super) fn write(&mut self, key: &Key, record: &Record, wall: u64) {
+    pub(super) fn write(&mut self, key: &Key, record: &Record, grounds: &Grounds, wall: u64) {
         let Some(last) = record.changes.back() else { return };
-        let (health, why) =
-            (last.condition.health, crate::action::without_tokens(&last.condition.why));
         // The agent that has registered the instance logs that.
         if last.onset == Onset::Registration {
             return;
@@ -35,14 +34,15 @@ impl TransitionLog {
         }
         self.written += 1;
         let ([service, node], id) = (record.names(key), &key[2]);
-        let (status, why) = match health {
-            Health::Passing => ("is passing", String::new()),
-            Health::Warning => ("has a warning", format!(": {why:?}")),
-            Health::Critical | Health::Deregistered => {
-                ("is out of discovery", format!(": {why:?}"))
-            }
+        let check = &grounds.check;
+        let status = match last.condition.health {
+            Health::Passing => "is passing".to_owned(),
+            Health::Warning => format!("has a warning: check {check:?} is warning"),
+            Health::Critical => format!("is out of discovery: check {check:?} is critical"),
+            Health::Deregistered => "is out of discovery: deregistered".to_owned(),
         };
-        tracing::info!(target: "agent", "the instance {id:?} of the service {service:?} on {node:?} {status}{why}");
+        let origin = if grounds.is_restored { " (a backup was restored)" } else { "" };
+        tracing::info!(target: "agent", "the instance {id:?} of the service {service:?} on {node:?} {status}{origin}");
     }
 
     /// Begins the next window if this one is over.

@@ -122,7 +122,7 @@ impl Local {
         } else {
             (verdict(failing).0, "An aliased check is failing. ACLs hide its output.".to_owned())
         };
-        self.set_status(id, status, output, now);
+        self.set_status(id, status, output, None, now);
     }
 
     fn follow_remote(&mut self, aliases: &[(Target, String)], store: &Store, now: Instant) {
@@ -136,7 +136,7 @@ impl Local {
                 } else {
                     self.missing(service, node)
                 };
-                self.set_status(id, status, output, now);
+                self.set_status(id, status, output, None, now);
             }
         }
     }

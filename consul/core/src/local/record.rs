@@ -58,8 +58,8 @@ struct TtlState {
 /// Why a record cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
-    /// The JSON does not parse.
-    #[error("{0}")]
+    /// The JSON does not parse. The parser's own message may quote a check's URL or output, and this one is logged.
+    #[error("it is no valid record at line {}, column {}", .0.line(), .0.column())]
     Syntax(#[from] serde_json::Error),
     /// The checksum does not match.
     #[error("its checksum does not match")]

@@ -7,7 +7,7 @@ use uwasa_core::time::Instant;
 use super::spec::CheckSpec;
 use super::state::{Failure, Source, nanos};
 use super::table::Timer;
-use super::{Item, Local};
+use super::{Diagnosis, Item, Local, Outcome};
 use crate::entry::{CRITICAL, PASSING};
 use crate::store::Store;
 
@@ -15,8 +15,6 @@ use crate::store::Store;
 const ALIAS_INTERVAL: u64 = 1_000_000_000;
 /// The output of a check whose TTL has run out.
 pub(super) const EXPIRED: &str = "TTL expired";
-/// Bytes of output in a notice.
-const NOTICE_BYTES: usize = 256;
 
 /// One run of a check. Its result goes to [`Local::finish`].
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,8 +35,8 @@ pub enum Notice {
         check: String,
         /// The new status.
         status: String,
-        /// The beginning of its output.
-        output: String,
+        /// Why it does not pass, if the agent has found that out itself.
+        diagnosis: Option<Diagnosis>,
     },
     /// A service was removed by `deregister_critical_service_after`.
     Reaped {
@@ -67,16 +65,10 @@ impl Notice {
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Status { check, status, .. } if status == PASSING => {
-                write!(f, "check {check:?} is now passing")
+            Self::Status { check, status, diagnosis: Some(diagnosis) } if status != PASSING => {
+                write!(f, "check {check:?} is now {status}: {diagnosis}")
             }
-            Self::Status { check, status, output } => {
-                write!(
-                    f,
-                    "check {check:?} is now {status}: {:?}",
-                    crate::action::without_tokens(output)
-                )
-            }
+            Self::Status { check, status, .. } => write!(f, "check {check:?} is now {status}"),
             Self::Displaced { check, from, to } => {
                 let [from, to] = [from, to].map(|id| {
                     if id.is_empty() { "the node".to_owned() } else { format!("service {id:?}") }
@@ -149,7 +141,7 @@ impl Local {
 
     pub(super) fn expire(&mut self, id: &str, now: Instant) {
         self.checks.update(id, |own| own.due = Instant::MAX);
-        self.set_status(id, CRITICAL, EXPIRED.to_owned(), now);
+        self.set_status(id, CRITICAL, EXPIRED.to_owned(), Some(Diagnosis::Other(EXPIRED)), now);
     }
 
     fn reap(&mut self, check: String) {
@@ -172,7 +164,8 @@ impl Local {
     }
 
     /// Records the result of a run. It is dropped if the check was removed or redefined meanwhile.
-    pub fn finish(&mut self, job: &Job, status: &str, output: String, now: Instant) {
+    pub fn finish(&mut self, job: &Job, outcome: Outcome, now: Instant) {
+        let Outcome { status, output, diagnosis } = outcome;
         let id = &job.spec.definition.id;
         if let Some(probe) = job.spec.probe() {
             self.early_runs.end_turn(&probe, id);
@@ -190,7 +183,7 @@ impl Local {
         });
         // Below a threshold the output stays too, so that it always explains the status.
         if let Some(status) = status.flatten() {
-            self.set_status(id, status, output, now);
+            self.set_status(id, status, output, diagnosis, now);
             self.follow(None, now);
         }
     }
@@ -210,7 +203,7 @@ impl Local {
         let own = own.ok_or_else(|| format!("CheckID \"{id}\" does not have associated TTL"))?;
         let output = cut(output, own.spec.definition.output_max);
         self.restart_ttl(id, now);
-        self.set_status(id, status, output, now);
+        self.set_status(id, status, output, None, now);
         self.follow(None, now);
         Ok(())
     }
@@ -221,7 +214,14 @@ impl Local {
     }
 
     /// A new status and the first output are synced at once, later output alone after `output_interval`.
-    pub(super) fn set_status(&mut self, id: &str, status: &str, output: String, now: Instant) {
+    pub(super) fn set_status(
+        &mut self,
+        id: &str,
+        status: &str,
+        output: String,
+        diagnosis: Option<Diagnosis>,
+        now: Instant,
+    ) {
         let output = if self.discards_output { String::new() } else { output };
         let output_due = now.plus_nanos(self.output_interval);
         let outcome = self.checks.update(id, |own| {
@@ -241,7 +241,7 @@ impl Local {
             let notice = (changed || confirms).then(|| Notice::Status {
                 check: id.to_owned(),
                 status: own.check.status.clone(),
-                output: uwasa_core::text::start(own.check.output.trim(), NOTICE_BYTES).to_owned(),
+                diagnosis,
             });
             (is_urgent, notice)
         });

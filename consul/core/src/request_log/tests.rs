@@ -239,9 +239,3 @@ fn a_missing_acl_object_is_not_taken_for_an_unknown_caller() {
     };
     assert_eq!(["/v1/kv/a", "/v1/acl/policy/name/a"].map(accessor), [Some("unknown"), None]);
 }
-
-#[test]
-fn the_url_in_a_checks_output_loses_its_token() {
-    let output = crate::action::without_tokens("GET http://a/?token=S&b=1: 503 token=S");
-    assert_eq!(output, "GET http://a/?token=<hidden>&b=1: 503 token=<hidden>");
-}

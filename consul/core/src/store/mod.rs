@@ -61,7 +61,7 @@ use kv::Lock;
 pub use kv::{Keys, Row};
 pub use nodes::{NodeRow, Nodes};
 pub use observations::Health;
-pub(crate) use observations::{Condition, Observation};
+pub(crate) use observations::{Condition, Grounds, Observation};
 pub use queries::{Queries, QueryRow};
 pub(crate) use recent::{RECENT_MAX, RecentChange};
 pub use services::{ServiceRow, Services};

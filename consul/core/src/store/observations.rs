@@ -118,6 +118,16 @@ fn deciding<'a>(checks: impl Iterator<Item = &'a CheckRow>) -> Option<&'a CheckR
     checks.filter(|row| row.check.status != PASSING).max_by_key(|row| rank(&row.check))
 }
 
+/// What the log may say about the reason of a [`Condition`]. More callers can read the log than a check, so this has no output and
+/// no notes.
+#[derive(Clone, Default, Debug)]
+pub(crate) struct Grounds {
+    /// The ID of the check that decides; empty if there is none.
+    pub(crate) check: Box<str>,
+    /// The condition comes from a restored backup.
+    pub(crate) is_restored: bool,
+}
+
 /// One instance at one time. Its names are spelled as they were registered.
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {
@@ -127,6 +137,7 @@ pub(crate) struct Observation {
     pub(crate) node: String,
     pub(crate) id: String,
     pub(crate) condition: Condition,
+    pub(crate) grounds: Grounds,
     /// The entry has added the instance to the catalog.
     pub(crate) is_new: bool,
 }
@@ -212,6 +223,10 @@ impl Store {
                     || Condition::without_check(Health::Passing, ""),
                     |row| Condition::caused_by(&row.check, node),
                 ),
+                grounds: Grounds {
+                    check: check.map_or("", |row| start(&row.check.id, ID_BYTES_MAX)).into(),
+                    is_restored: false,
+                },
                 is_new: false,
             }
         })
@@ -236,6 +251,7 @@ impl Store {
             node: node.to_owned(),
             id: id.to_owned(),
             condition: Condition::without_check(Health::Deregistered, why),
+            grounds: Grounds::default(),
             is_new: false,
         })
     }

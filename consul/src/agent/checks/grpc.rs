@@ -8,10 +8,11 @@ use hyper::client::conn::http2;
 use hyper::header::HeaderMap;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use uwasa_agent::task;
-use uwasa_consul_core::entry::{CRITICAL, PASSING};
+use uwasa_consul_core::entry::PASSING;
 use uwasa_consul_core::http::target::decode;
+use uwasa_consul_core::local::{Diagnosis, Outcome};
 
-use super::{Outcome, Tls, USER_AGENT};
+use super::{Tls, USER_AGENT, failed};
 use crate::http_client::{self, DialError};
 use crate::stream::Stream;
 use crate::tls::TlsError;
@@ -42,12 +43,27 @@ enum Error {
     Timeout(Duration),
 }
 
+impl Error {
+    fn diagnosis(&self) -> Diagnosis {
+        match self {
+            Self::Dial(error) => error.diagnosis(),
+            Self::Tls(error) => error.diagnosis(),
+            Self::Address(_) => Diagnosis::Other("the address is invalid"),
+            Self::Http2(_) => Diagnosis::Other("HTTP/2 has failed"),
+            Self::NotGrpc(_) => Diagnosis::Other("the target is no gRPC health service"),
+            Self::Rpc { .. } => Diagnosis::Other("the gRPC call has returned an error"),
+            Self::NotServing(status) => Diagnosis::Other(status),
+            Self::Timeout(_) => Diagnosis::Timeout,
+        }
+    }
+}
+
 /// `target` is `host:port` for the whole server, or `host:port/service`.
 pub(super) async fn run(target: &str, tls: Option<Tls<'_>>, limit: Duration) -> Outcome {
     let checked = tokio::time::timeout(limit, check(target, tls)).await;
     match checked.unwrap_or(Err(Error::Timeout(limit))) {
-        Ok(()) => (PASSING, format!("gRPC check {target}: success")),
-        Err(error) => (CRITICAL, format!("gRPC check {target}: {error}")),
+        Ok(()) => Outcome::new(PASSING, format!("gRPC check {target}: success")),
+        Err(error) => failed(error.diagnosis(), format!("gRPC check {target}: {error}")),
     }
 }
 

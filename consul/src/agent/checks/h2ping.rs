@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use uwasa_consul_core::entry::{CRITICAL, PASSING};
+use uwasa_consul_core::entry::PASSING;
+use uwasa_consul_core::local::{Diagnosis, Outcome};
 
-use super::{Outcome, Tls};
+use super::{Tls, failed};
 use crate::http_client::{self, DialError};
 use crate::stream::Stream;
 use crate::tls::TlsError;
@@ -23,6 +24,17 @@ enum Error {
     Timeout(Duration),
 }
 
+impl Error {
+    fn diagnosis(&self) -> Diagnosis {
+        match self {
+            Self::Dial(error) => error.diagnosis(),
+            Self::Tls(error) => error.diagnosis(),
+            Self::Http2(_) | Self::Closed => Diagnosis::Other("HTTP/2 has failed"),
+            Self::Timeout(_) => Diagnosis::Timeout,
+        }
+    }
+}
+
 pub(super) async fn run(address: &str, tls: Option<Tls<'_>>, limit: Duration) -> Outcome {
     let check = async {
         let stream = http_client::connect(address).await?;
@@ -32,8 +44,8 @@ pub(super) async fn run(address: &str, tls: Option<Tls<'_>>, limit: Duration) ->
         }
     };
     match tokio::time::timeout(limit, check).await.unwrap_or(Err(Error::Timeout(limit))) {
-        Ok(()) => (PASSING, "HTTP2 ping was successful".to_owned()),
-        Err(error) => (CRITICAL, format!("HTTP2 ping {address}: {error}")),
+        Ok(()) => Outcome::new(PASSING, "HTTP2 ping was successful".to_owned()),
+        Err(error) => failed(error.diagnosis(), format!("HTTP2 ping {address}: {error}")),
     }
 }
 

@@ -7,8 +7,9 @@ use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use tokio::time::{Instant, timeout_at};
 use uwasa_consul_core::entry::{CRITICAL, PASSING, WARNING};
+use uwasa_consul_core::local::{Diagnosis, Outcome};
 
-use super::{Outcome, USER_AGENT};
+use super::{USER_AGENT, failed};
 use crate::http_client::{self, Fetch, Proxy};
 
 /// The configured headers, and the usual ones that they do not replace.
@@ -43,13 +44,15 @@ pub(super) async fn run(
     output_max: usize,
 ) -> Outcome {
     let (method, url) = (fetch.method, http_client::redacted(fetch.url));
-    let failed =
-        |why: String| (CRITICAL, format!("{} \"{url}\": {why}", http_client::verb(method)));
+    let unanswered = |diagnosis, why: String| {
+        let verb = http_client::verb(method);
+        failed(diagnosis, format!("{verb} \"{url}\": {why}{}", unused_proxy(fetch.url)))
+    };
     let deadline = Instant::now() + limit;
     let response = match timeout_at(deadline, http_client::follow(fetch, server_name)).await {
         Ok(Ok(response)) => response,
-        Ok(Err(error)) => return failed(format!("{error}{}", unused_proxy(fetch.url))),
-        Err(_) => return failed(format!("no answer within {limit:?}{}", unused_proxy(fetch.url))),
+        Ok(Err(error)) => return unanswered(error.diagnosis(), error.to_string()),
+        Err(_) => return unanswered(Diagnosis::Timeout, format!("no answer within {limit:?}")),
     };
     let (code, reason) = (response.status().as_u16(), http_client::reason(&response));
     let mut tail = VecDeque::new();
@@ -61,7 +64,8 @@ pub(super) async fn run(
         429 => WARNING,
         _ => CRITICAL,
     };
-    (status, format!("HTTP {method} {url}: {code} {reason} Output: {body}"))
+    let output = format!("HTTP {method} {url}: {code} {reason} Output: {body}");
+    Outcome::new(status, output).because(Diagnosis::HttpStatus(code))
 }
 
 /// Reads a body, and keeps only its last `max` bytes.

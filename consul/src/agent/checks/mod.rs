@@ -16,7 +16,7 @@ use uwasa_agent::go::address::split_host_port;
 use uwasa_agent::go::errors::os_text;
 use uwasa_agent::task;
 use uwasa_consul_core::entry::{CRITICAL, PASSING};
-use uwasa_consul_core::local::{CheckSpec, Job, Probe, Source};
+use uwasa_consul_core::local::{CheckSpec, Diagnosis, Job, Outcome, Probe, Source};
 
 use crate::agent::RunningAgent;
 use crate::http_client::{self, Fetch};
@@ -28,8 +28,10 @@ const USER_AGENT: &str = "Consul Health Check";
 /// The output of a script that was registered by HTTP before a restart turned that off.
 const SCRIPTS_DISABLED: &str = "Scripts are disabled on this agent from remote calls; to enable, configure 'enable_script_checks' to true";
 
-/// Status and output.
-type Outcome = (&'static str, String);
+/// The result of a check that is critical.
+fn failed(diagnosis: Diagnosis, output: String) -> Outcome {
+    Outcome::new(CRITICAL, output).because(diagnosis)
+}
 
 /// How a TCP or gRPC check speaks TLS.
 #[derive(Clone, Copy)]
@@ -61,11 +63,11 @@ pub(crate) fn start(agent: Arc<RunningAgent>, job: Job) {
                 sleep(OBSOLETE_INTERVAL).await;
             }
         };
-        let (status, output) = tokio::select! {
+        let outcome = tokio::select! {
             outcome = run(&agent, &job) => outcome,
-            () = obsolete => (CRITICAL, String::new()),
+            () = obsolete => Outcome::new(CRITICAL, String::new()),
         };
-        agent.with_local(|local, now| local.finish(&job, status, output, now));
+        agent.with_local(|local, now| local.finish(&job, outcome, now));
     });
 }
 
@@ -77,11 +79,11 @@ async fn run(agent: &RunningAgent, job: &Job) -> Outcome {
         .use_tls
         .then(|| Tls { client: settings.client(options.tls_skip_verify), server_name });
     let Some(probe) = job.spec.probe() else {
-        return (CRITICAL, "nothing runs for this check".to_owned());
+        return Outcome::new(CRITICAL, "nothing runs for this check".to_owned());
     };
     match probe {
         Probe::Script(_) if job.source == Source::Request && !agent.context.remote_scripts => {
-            (CRITICAL, SCRIPTS_DISABLED.to_owned())
+            failed(Diagnosis::Other(SCRIPTS_DISABLED), SCRIPTS_DISABLED.to_owned())
         }
         Probe::Script(args) => script::run(args, limit, definition.output_max).await,
         Probe::Http { url, method, header, body, tls_skip_verify } => {
@@ -112,9 +114,9 @@ async fn tcp(address: &str, tls: Option<Tls<'_>>, limit: Duration) -> Outcome {
         Ok::<_, http_client::Error>("TCP+TLS")
     };
     match timeout(limit, connect).await {
-        Ok(Ok(kind)) => (PASSING, format!("{kind} connect {address}: Success")),
-        Ok(Err(error)) => (CRITICAL, error.to_string()),
-        Err(_) => (CRITICAL, format!("dial tcp {address}: i/o timeout")),
+        Ok(Ok(kind)) => Outcome::new(PASSING, format!("{kind} connect {address}: Success")),
+        Ok(Err(error)) => failed(error.diagnosis(), error.to_string()),
+        Err(_) => failed(Diagnosis::Timeout, format!("dial tcp {address}: i/o timeout")),
     }
 }
 
@@ -133,7 +135,10 @@ async fn udp(address: &str, limit: Duration) -> Outcome {
         timeout_at(deadline, socket.recv_buf(&mut reply)).await.unwrap_or(Ok(0))
     };
     match probe.await {
-        Ok(_) => (PASSING, format!("UDP connect {address}: Success")),
-        Err(error) => (CRITICAL, format!("dial udp {address}: {}", os_text(&error))),
+        Ok(_) => Outcome::new(PASSING, format!("UDP connect {address}: Success")),
+        Err(error) => failed(
+            Diagnosis::System(error.kind()),
+            format!("dial udp {address}: {}", os_text(&error)),
+        ),
     }
 }

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
-use uwasa_consul_core::entry::{CRITICAL, PASSING, WARNING};
+use uwasa_consul_core::entry::{PASSING, WARNING};
+use uwasa_consul_core::local::{Diagnosis, Outcome};
 use uwasa_core::duration;
 
-use super::Outcome;
-use crate::process::{Input, Job, Output, Spec};
+use super::failed;
+use crate::process::{Input, Job, NOT_STARTED, Output, Spec, diagnosis};
 
 /// How long a killed program is waited for.
 const REAP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -17,7 +18,7 @@ pub(super) async fn run(args: &[String], limit: Duration, output_max: usize) -> 
     let spec = Spec { args, environment: &[], input: Input::Null, capture: true, supervised: true };
     let mut job = match Job::start(spec) {
         Ok(job) => job,
-        Err(error) => return (CRITICAL, error.to_string()),
+        Err(error) => return failed(NOT_STARTED, error.to_string()),
     };
     let mut output = Output::new(output_max);
     let ended = timeout(limit, job.collect(&mut output)).await;
@@ -33,14 +34,14 @@ pub(super) async fn run(args: &[String], limit: Duration, output_max: usize) -> 
     } else {
         tail.into_owned()
     };
-    match ended.map(|status| status.ok().and_then(|status| status.code())) {
-        Ok(Some(0)) => (PASSING, text),
-        Ok(Some(1)) => (WARNING, text),
-        Ok(_) => (CRITICAL, text),
+    match ended.as_ref().map(diagnosis) {
+        Ok(None) => Outcome::new(PASSING, text),
+        Ok(Some(warns @ Diagnosis::ExitStatus(1))) => Outcome::new(WARNING, text).because(warns),
+        Ok(Some(other)) => failed(other, text),
         Err(_) => {
             let shown = duration::format(i64::try_from(limit.as_nanos()).unwrap_or(i64::MAX));
             let rest = if text.is_empty() { String::new() } else { format!("\n\n{text}") };
-            (CRITICAL, format!("Timed out ({shown}) running check{rest}"))
+            failed(Diagnosis::Timeout, format!("Timed out ({shown}) running check{rest}"))
         }
     }
 }

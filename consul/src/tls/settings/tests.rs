@@ -223,3 +223,125 @@ fn an_expired_ca_is_skipped_with_a_warning() {
     assert_eq!(admitted(&settings, &handshake(&old, SERVER, true)), [false; 4]);
     assert!(settings.certificates.warnings(UnixTime::now()).any(|it| it.contains("not trusted")));
 }
+
+/// The files of a server, and its settings across automatic reloads.
+struct Renewing {
+    dir: tempfile::TempDir,
+    in_force: Config,
+    settings: Settings,
+}
+
+impl Renewing {
+    fn config(dir: &Path, config: &Value) -> Config {
+        let (file, root) = (dir.join("agent.json"), dir.display().to_string());
+        fs::write(&file, config.to_string().replace("DIR", &root.replace('\\', "/"))).unwrap();
+        let words = ["-dev".to_owned(), format!("-config-file={}", file.display())];
+        config::load(&words).unwrap().config
+    }
+
+    /// Begins with `ca/a.pem`, and with the pairs `rpc` and `https`.
+    fn new(authority: &Authority, config: &Value) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("ca")).unwrap();
+        fs::write(dir.path().join("ca/a.pem"), authority.pem()).unwrap();
+        for pair in ["rpc", "https"] {
+            write_pair(dir.path(), pair, authority, SERVER);
+        }
+        let in_force = Self::config(dir.path(), config);
+        Self { settings: Settings::read(&in_force).unwrap(), in_force, dir }
+    }
+
+    /// Returns what the reload logs.
+    fn renew(&mut self, config: &Value) -> String {
+        let waiting = self.in_force.take_certificates(&Self::config(self.dir.path(), config));
+        let mut withheld = Withheld::default();
+        self.settings = self.settings.renew(&self.in_force, &mut withheld).unwrap();
+        let warnings = Vec::from_iter(withheld.warnings.iter().map(ToString::to_string));
+        let faults = Vec::from_iter(withheld.faults.iter().map(ToString::to_string));
+        [Vec::from_iter(waiting.into_iter().map(str::to_owned)), warnings, faults]
+            .concat()
+            .join("|")
+    }
+
+    fn rpc_certificate(&self) -> CertificateDer<'static> {
+        self.settings.rpc_files.own.as_ref().unwrap().cert[0].clone()
+    }
+}
+
+fn write_pair(
+    dir: &Path,
+    pair: &str,
+    authority: &Authority,
+    name: &str,
+) -> CertificateDer<'static> {
+    let (certificate, key) = issue(authority, name);
+    fs::write(dir.join(format!("{pair}.pem")), certificate.pem()).unwrap();
+    fs::write(dir.join(format!("{pair}.key")), key.serialize_pem()).unwrap();
+    certificate.der().clone()
+}
+
+/// Each port has a certificate of its own. The server port has `ca_file`, and HTTPS has `ca_path`.
+fn two_ports() -> Value {
+    json!({"tls": {
+        "defaults": {
+            "verify_incoming": true, "verify_outgoing": true, "verify_server_hostname": true,
+            "ca_file": "DIR/ca/a.pem", "cert_file": "DIR/rpc.pem", "key_file": "DIR/rpc.key",
+        },
+        "https": {"ca_path": "DIR/ca", "cert_file": "DIR/https.pem", "key_file": "DIR/https.key"},
+    }})
+}
+
+#[test]
+fn an_automatic_reload_adds_authorities_and_only_an_operator_removes_them() {
+    let (old, new) = (authority("old"), authority("new"));
+    let peers = [&old, &new].map(|authority| handshake(authority, SERVER, true));
+    let mut agent = Renewing::new(&old, &two_ports());
+    let file = agent.dir.path().join("ca/a.pem");
+    for (content, line) in [
+        (new.pem(), "tls.https.ca_path no longer has a CA"),
+        (String::new(), "tls.defaults.ca_file: the file has no certificate"),
+        (new.pem(), "tls.defaults.ca_file no longer has a CA"),
+    ] {
+        fs::write(&file, content).unwrap();
+        let log = agent.renew(&two_ports());
+        assert!(log.contains(line), "{log}");
+        assert_eq!(peers.each_ref().map(|peer| admitted(&agent.settings, peer)), [[true; 4]; 2]);
+    }
+    let reloaded = agent.settings.reload(&agent.in_force).unwrap();
+    assert_eq!(peers.each_ref().map(|peer| admitted(&reloaded, peer)), [[false; 4], [true; 4]]);
+}
+
+#[test]
+fn an_automatic_reload_keeps_the_other_settings_that_could_cut_peers_off() {
+    let ours = authority("ours");
+    let mut agent = Renewing::new(&ours, &two_ports());
+    let mut config = two_ports();
+    config["tls"]["defaults"]["tls_min_version"] = json!("tls13");
+    config["tls"]["https"] = Value::Null;
+    config["domain"] = json!("other");
+    config["datacenter"] = json!("dc2");
+    let before = agent.settings.clone();
+    let log = agent.renew(&config);
+    for key in ["tls.defaults.tls_min_version", "tls.https.cert_file", "the domain"] {
+        assert!(log.contains(key), "{log}");
+    }
+    assert_eq!(admitted(&agent.settings, &handshake(&ours, SERVER, false)), [true; 4]);
+    assert!(agent.settings.has_files_of(&before));
+}
+
+#[test]
+fn an_automatic_reload_holds_back_only_a_certificate_that_peers_would_refuse() {
+    let (old, new) = (authority("old"), authority("new"));
+    let mut agent = Renewing::new(&old, &two_ports());
+    let (dir, first) = (agent.dir.path().to_owned(), agent.rpc_certificate());
+    write_pair(&dir, "rpc", &old, "client.dc1.consul");
+    assert!(agent.renew(&two_ports()).contains("lacks the name"));
+    let renewed = write_pair(&dir, "rpc", &new, SERVER);
+    assert!(agent.renew(&two_ports()).contains("from no CA that this agent trusts"));
+    assert_eq!(agent.rpc_certificate(), first);
+    fs::write(dir.join("ca/a.pem"), old.pem() + &new.pem()).unwrap();
+    fs::write(dir.join("https.key"), "").unwrap();
+    assert_eq!(agent.renew(&two_ports()), "tls.https.key_file: the file has no key");
+    assert_eq!(agent.rpc_certificate(), renewed);
+    assert!(agent.settings.https.is_some());
+}

@@ -40,8 +40,9 @@ fn an_outage_stays_text_everywhere_and_outlasts_a_change_of_the_leader() {
     assert!(table.contains(r"c critical: 503 | pool\nfull \u001b[2J"), "{table}");
     assert_eq!(table.lines().count(), 3, "{table}");
     wait_for("the leader logs it", || {
-        server.log().contains(r#"is out of discovery: "c critical: 503 | pool\nfull"#).then_some(())
+        server.log().contains(r#"is out of discovery: check "c" is critical"#).then_some(())
     });
+    assert!(!server.log().contains("503 | pool"), "{}", server.log());
     let outages = |at| {
         let report: Value =
             serde_json::from_str(&health(at, &["-since=1h", "-format=json", name])).unwrap();

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use uwasa_testkit::process::Signal;
 use uwasa_testkit::wait::wait_for;
 
 use super::tls::{ask, by_https};
@@ -85,7 +86,7 @@ fn a_certificate_at_a_new_path_loads_only_when_its_key_has_arrived() {
     fs::copy(dir.join("key.pem"), dir.join("next.pem")).unwrap();
     agent.config["key_file"] = json!("next.pem");
     agent.save();
-    wait_for_log(&agent, "next.pem is not that of the certificate");
+    wait_for_log(&agent, "key_file: the key is not that of the certificate");
     assert!(answers(&agent, &dir, false));
     fs::copy(renewed.path().join("key.pem"), dir.join("next.pem")).unwrap();
     wait_for("the new certificate", || answers(&agent, renewed.path(), false).then_some(()));
@@ -126,4 +127,49 @@ fn a_failed_reload_says_that_it_still_read_the_authority_from_its_old_path() {
     agent.save();
     wait_for_log(&agent, "nothing was reloaded");
     wait_for_log(&agent, "ca_file has changed, but takes effect only after `consul");
+}
+
+#[test]
+fn a_new_certificate_and_authority_load_beside_a_broken_file_and_the_old_authority_stays() {
+    let config = json!({"auto_reload_config": true, "verify_incoming_https": true});
+    let old = Authority::new("old");
+    let agent = by_https(&old, &config);
+    let (dir, caller) = (agent.dir.path(), tempfile::tempdir().unwrap());
+    let valid = fs::read(dir.join("agent.json")).unwrap();
+    fs::write(dir.join("agent.json"), "{").unwrap();
+    Authority::new("new").issue(dir, &[SERVER], 2100);
+    // A failed reload of an operator must not use the change up.
+    agent.signal(Signal::SIGHUP);
+    wait_for_log(&agent, "only certificates were reloaded");
+    wait_for_log(&agent, "its removal is waiting");
+    old.issue(caller.path(), &[SERVER], 2100);
+    fs::copy(dir.join("ca.pem"), caller.path().join("ca.pem")).unwrap();
+    assert!(answers(&agent, dir, true) && answers(&agent, caller.path(), true));
+    fs::write(dir.join("agent.json"), valid).unwrap();
+    assert_eq!(agent.put("/v1/agent/reload", &Value::Null).status, 200);
+    assert!(answers(&agent, dir, true) && !answers(&agent, caller.path(), true));
+}
+
+#[test]
+fn a_token_of_the_api_gives_way_only_to_a_new_configured_token() {
+    let tokens = json!({"initial_management": "root", "agent": "root", "default": "stale"});
+    let acl = json!({"enabled": true, "default_policy": "deny", "tokens": tokens});
+    let mut agent =
+        Agent::new(&json!({"auto_reload_config": true, "log_level": "info", "acl": acl}), true);
+    agent.token = "root";
+    agent.start().ready();
+    assert_eq!(agent.put("/v1/agent/token/default", &json!({"Token": "root"})).status, 200);
+    assert_eq!(agent.put("/v1/agent/service/register", &json!({"Name": "api"})).status, 200);
+    for (count, name, configured, status) in [(1, "b", "stale", 200), (2, "c", "other", 403)] {
+        agent.config["service"] = json!({"name": name});
+        agent.config["acl"]["tokens"]["default"] = json!(configured);
+        agent.save();
+        wait_for_services(&agent, &["api", name]);
+        wait_for("the end of the reload", || {
+            (agent.log().matches("configuration reloaded").count() == count).then_some(())
+        });
+        agent.token = "";
+        assert_eq!(agent.send("GET", "/v1/agent/self", &Value::Null).status, status);
+        agent.token = "root";
+    }
 }

@@ -114,7 +114,7 @@ fn a_webhook_uses_the_proxy() {
         .into();
     agent.start().ready();
     assert!(heads.recv_timeout(DEADLINE).unwrap().starts_with("POST http://hook.test/x "));
-    let line = format!("http://hook.test through the proxy {address} of HTTP_PROXY answered 404");
+    let line = format!("has failed: HTTP status 404 (through the proxy {address} of HTTP_PROXY)");
     wait_for("the log", || agent.log().contains(&line).then_some(()));
 }
 

@@ -1,4 +1,4 @@
-//! Secrets reach neither the other users of a host nor the pages of other sites.
+//! Secrets reach neither the other users of a host nor the pages of other sites, nor the log.
 
 use std::fs::{self, Permissions};
 use std::io::{Read as _, Write as _};
@@ -8,7 +8,8 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::json;
-use uwasa_testkit::wait::DEADLINE;
+use uwasa_testkit::process::Signal;
+use uwasa_testkit::wait::{DEADLINE, wait_for};
 
 use super::{command, dev, put, server};
 use crate::support::agent::{Agent, program};
@@ -136,4 +137,91 @@ fn behind_a_proxy_that_ends_tls_only_the_page_of_the_same_origin_writes() {
             assert_eq!(status(&agent, "PUT /v1/kv/a", host, &headers), expected, "{host}, {site}");
         }
     }
+}
+
+fn wait_for_lines(agent: &Agent, lines: &[&str]) {
+    for line in lines {
+        wait_for(line, || agent.log().contains(line).then_some(()));
+    }
+    assert!(!agent.log().contains("hush"), "{}", agent.log());
+}
+
+#[test]
+fn the_log_has_nothing_that_a_check_or_a_handler_was_asked_or_has_said() {
+    let mut agent =
+        Agent::new(&json!({"log_level": "trace", "enable_local_script_checks": true}), true);
+    let closed = format!("http://hush@{}:1/hush?key=hush", agent.ip);
+    let says = |status| json!(["sh", "-c", format!("echo hush; exit {status}")]);
+    let mut checks = [
+        json!({"id": "status", "http": format!("http://{}:8500/v1/kv/a?key=hush", agent.ip)}),
+        json!({"id": "closed", "http": closed}),
+        json!({"id": "scheme", "http": "hush://a"}),
+        json!({"id": "grpc", "grpc": format!("{}:1/hush", agent.ip)}),
+        json!({"id": "script", "args": says(2)}),
+        json!({"id": "missing", "args": ["/hush"]}),
+    ];
+    for check in &mut checks {
+        check["interval"] = json!("1s");
+    }
+    agent.config["service"] = json!({"name": "web", "checks": checks});
+    agent.config["watches"] = json!([
+        {"type": "nodes", "args": says(3)},
+        {"type": "services", "args": says(0)},
+        {"type": "key", "key": "k", "handler_type": "http", "http_handler_config": {"path": closed}},
+        {"type": "checks", "filter": "hush is", "args": says(0)},
+    ]);
+    agent.start().ready();
+    let service =
+        json!({"Name": "db", "Check": {"CheckID": "ttl", "TTL": "1h", "Status": "passing"}});
+    put(&agent, "/v1/agent/service/register", &service);
+    put(&agent, "/v1/agent/check/fail/ttl?note=hush", &json!(null));
+    wait_for_lines(
+        &agent,
+        &[
+            r#""status" is now critical: HTTP status 404"#,
+            r#""closed" is now critical: connection refused"#,
+            r#""scheme" is now critical: the request or a redirect is invalid"#,
+            r#""grpc" is now critical: connection refused"#,
+            r#""script" is now critical: exit status 2"#,
+            r#""missing" is now critical: the program cannot be started"#,
+            r#"is out of discovery: check "ttl" is critical"#,
+            "/v1/catalog/nodes has failed: exit status 3",
+            "/v1/catalog/services has succeeded",
+            "/v1/kv/k has failed: connection refused",
+            "the watch of /v1/health/state/any waits",
+        ],
+    );
+}
+
+#[test]
+fn the_line_about_a_failed_reload_has_the_file_the_line_and_the_key_but_no_value() {
+    let mut agent = Agent::new(&json!({}), true);
+    let file = agent.dir.path().join("more.hcl");
+    fs::write(&file, "").unwrap();
+    agent.save();
+    let words = ["-dev", "-config-file=agent.json", "-config-file=more.hcl"];
+    agent.start_with_words(&words.map(str::to_owned)).ready();
+    for (text, line) in [
+        ("acl_token = hush", "13): expected a value"),
+        ("acl_token = [\"hush\"]", "1): acl_token: the value is invalid"),
+        ("log_level = \"hush\"", "1): log_level: the value is invalid"),
+        ("bind_addr = \"{{ hush }}\"", "1): bind_addr: the template"),
+        ("recursors = [\"hush:hush\"]", "1): recursors: "),
+        ("key_file = \"hush\"", "1): key_file: the file does not exist"),
+        ("service { name = \"a\", meta { consul-a = \"hush\" } }", "1): service: its meta"),
+        ("check { name = \"a\", args = [\"hush\"], interval = \"1s\" }", "1): check: Scripts are"),
+        (
+            "check { name = \"a\", ttl = \"1s\", service_id = \"hush\" }",
+            "1): check: the definition",
+        ),
+        (
+            "watches = [{ type = \"key\", key = \"k\", args = \"hush\" }]",
+            "12): watches: the definition",
+        ),
+    ] {
+        fs::write(&file, format!("\n{text}")).unwrap();
+        agent.signal(Signal::SIGHUP);
+        wait_for_lines(&agent, &[&format!("more.hcl (line 2, column {line}")]);
+    }
+    assert!(agent.put("/v1/agent/reload", &json!(null)).text().contains("hush"));
 }

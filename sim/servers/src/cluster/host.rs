@@ -411,7 +411,12 @@ impl Cluster {
             Task::Certificate(step) => self.run_certificate(host, step, context),
             Task::Edit(edit, begins) => self.edit(host, edit, begins, context),
             Task::Finish(job, health) => process.agent.with_local(now, |local| {
-                local.finish(&job, super::service::status(health), String::new(), now);
+                let status = super::service::status(health);
+                local.finish(
+                    &job,
+                    uwasa_consul_core::local::Outcome::new(status, String::new()),
+                    now,
+                );
             }),
             Task::Report(check, health) => process.agent.with_local(now, |local| {
                 // The agent may have deregistered the service, which then gets an error that it ignores.

@@ -12,6 +12,7 @@ use uwasa_agent_config::join::Lookup;
 
 use super::RawConfig;
 use super::declare::key;
+use super::fault::Fault;
 
 /// Longest value with templates.
 const BYTES_MAX: usize = 4_096;
@@ -63,6 +64,13 @@ pub struct TemplateError {
     key: &'static str,
     value: String,
     cause: Cause,
+}
+
+impl TemplateError {
+    /// The problem for the log.
+    pub const fn fault(&self) -> Fault {
+        Fault::of_key(self.key, "the template gives no usable address")
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Error)]

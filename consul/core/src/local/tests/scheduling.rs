@@ -39,10 +39,10 @@ fn the_result_of_an_earlier_definition_is_dropped() {
         }
         local.submit(web("new:1"), at(1)).unwrap();
         assert!(!local.is_awaited(&old));
-        local.finish(&old, PASSING, String::new(), at(1));
+        local.finish(&old, Outcome::new(PASSING, String::new()), at(1));
         assert_eq!(status(&local, "service:web"), CRITICAL);
         let new = local.take_due(&store, at(2)).remove(0);
-        local.finish(&new, PASSING, String::new(), at(2));
+        local.finish(&new, Outcome::new(PASSING, String::new()), at(2));
         assert_eq!(status(&local, "service:web"), PASSING);
     }
 }
@@ -62,13 +62,14 @@ fn each_change_of_status_and_the_first_failure_are_announced_once() {
     let mut told = Vec::new();
     for (second, result) in (1..).zip([CRITICAL, CRITICAL, PASSING, PASSING, CRITICAL]) {
         let job = local.take_due(&store, at(second)).remove(0);
-        local.finish(&job, result, format!("run\n{second}"), at(second));
+        let outcome = Outcome::new(result, format!("secret {second}"));
+        local.finish(&job, outcome.because(Diagnosis::HttpStatus(503)), at(second));
         told.extend(notices(&mut local));
     }
     let expected = [
-        r#"check "c" is now critical: "run\n1""#,
+        r#"check "c" is now critical: HTTP status 503"#,
         r#"check "c" is now passing"#,
-        r#"check "c" is now critical: "run\n5""#,
+        r#"check "c" is now critical: HTTP status 503"#,
     ];
     assert_eq!(told, expected);
 }
@@ -126,7 +127,7 @@ fn ten_thousand_services_with_aliases_are_loaded_run_and_removed() {
     while local.deadline() <= at(10) {
         let now = local.deadline();
         for job in local.take_due(&store, now) {
-            local.finish(&job, PASSING, String::new(), now);
+            local.finish(&job, Outcome::new(PASSING, String::new()), now);
         }
     }
     assert_eq!(local.checks().filter(|check| check.status == PASSING).count(), 2 * count);
@@ -194,7 +195,7 @@ fn a_failure_lasts_only_after_half_a_minute_and_three_probes_or_a_second_ttl() {
             .unwrap();
         let failures = Vec::from_iter((0..300).filter_map(|second| {
             for job in local.take_due(&store, at(second)) {
-                local.finish(&job, CRITICAL, String::new(), at(second));
+                local.finish(&job, Outcome::new(CRITICAL, String::new()), at(second));
             }
             local.failure("service:s", at(second))
         }));
@@ -212,7 +213,7 @@ fn runs(local: &mut Local, from: u64, to: u64) -> Vec<Vec<u64>> {
         for job in local.take_due(&Store::default(), now) {
             times.entry(job.spec.definition.id.clone()).or_default().push(now.nanos_since(at(0)));
             if !matches!(job.spec.probe(), Some(Probe::Tcp("hangs:1"))) {
-                local.finish(&job, PASSING, String::new(), now);
+                local.finish(&job, Outcome::new(PASSING, String::new()), now);
             }
         }
     }
@@ -255,7 +256,7 @@ fn four_early_runs_ask_a_target_at_once_and_one_that_hangs_gives_way_after_a_sec
     local.load_files(services.collect(), Vec::new(), true, at(0)).unwrap();
     let first = local.take_due(&store, at(1));
     assert_eq!((first.len(), local.deadline()), (4, at(2)));
-    local.finish(&first[0], PASSING, String::new(), at(1));
+    local.finish(&first[0], Outcome::new(PASSING, String::new()), at(1));
     assert_eq!(local.take_due(&store, at(1)).len(), 1);
     assert_eq!(local.take_due(&store, at(2)).len(), 4);
     local.load_files(Vec::new(), Vec::new(), true, at(2)).unwrap();
@@ -275,7 +276,7 @@ fn early_runs_do_not_flood_an_application_that_has_a_port_for_each_check() {
     let mut first = local.take_due(&store, at(1));
     assert_eq!((first.len(), local.deadline()), (32 + 1, at(2)));
     first.retain(|job| job.spec.definition.id.contains("192-0-2-1-"));
-    local.finish(&first[0], PASSING, String::new(), at(1));
+    local.finish(&first[0], Outcome::new(PASSING, String::new()), at(1));
     let later = [1, 2, 3, 4].map(|second| local.take_due(&store, at(second)).len());
     assert_eq!(later, [1, 32, 32, 3]);
 }
@@ -289,7 +290,7 @@ fn a_result_below_its_threshold_leaves_the_output_that_explains_the_status() {
         (1..).zip([(CRITICAL, CRITICAL), (PASSING, CRITICAL), (PASSING, PASSING)])
     {
         let job = local.take_due(&store, at(second)).remove(0);
-        local.finish(&job, result, result.to_owned(), at(second));
+        local.finish(&job, Outcome::new(result, result.to_owned()), at(second));
         let check = local.checks().next().unwrap();
         assert_eq!([&check.status, &check.output], [shown; 2]);
     }
@@ -322,7 +323,7 @@ fn a_registration_runs_a_new_check_early_and_neither_it_nor_a_reload_reruns_an_u
         let mut local = empty();
         define(&mut local, 0);
         let job = local.take_due(&Store::default(), at(1)).remove(0);
-        local.finish(&job, CRITICAL, String::new(), at(1));
+        local.finish(&job, Outcome::new(CRITICAL, String::new()), at(1));
         let second_run = local.deadline();
         define(&mut local, 1);
         assert!(second_run > at(2) && local.deadline() == second_run);
