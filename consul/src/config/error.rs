@@ -56,6 +56,11 @@ pub(crate) enum ConfigError {
 }
 
 impl LoadError {
+    /// Whether the fault lies in the text of one file, so that `consul validate` finds it without the agent's flags and host.
+    pub(crate) const fn is_within_file(&self) -> bool {
+        matches!(self, Self::Problem(ConfigError::Parse { .. } | ConfigError::Services { .. }))
+    }
+
     /// The problems for the log.
     pub(crate) fn faults(&self) -> Vec<Fault> {
         let Self::Problem(problem) = self else { return vec![Fault::new("a flag is invalid")] };

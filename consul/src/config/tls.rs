@@ -53,11 +53,25 @@ fn rank(key: &str) -> u8 {
 }
 
 impl Config {
-    /// Takes from `new` all that an automatic reload may change about TLS: the paths of the certificates and their keys. Any other
-    /// change could cut peers off, or let strangers in after the loss of a file. Returns the keys whose change is not taken.
-    pub(crate) fn take_certificates(&mut self, new: &Self) -> BTreeSet<&'static str> {
-        let mut waiting = BTreeSet::from_iter(self.rpc_tls.take_certificate(&new.rpc_tls));
-        waiting.extend(self.https_tls.take_certificate(&new.https_tls));
+    /// The HTTPS settings of `new` for an automatic reload. They have no pair if HTTPS would only fall back to the certificate that
+    /// the server port has now: that follows the loss of a file, and the callers of HTTPS may refuse that certificate.
+    pub(crate) fn offered_https(&self, new: &Self) -> PortTls {
+        let mut offered = new.https_tls.clone();
+        if rank(offered.cert_file.0) < rank(self.https_tls.cert_file.0)
+            && offered.pair_paths() == self.rpc_tls.pair_paths()
+            && offered.pair_paths() != self.https_tls.pair_paths()
+        {
+            offered.cert_file.1.clear();
+            offered.key_file.1.clear();
+        }
+        offered
+    }
+
+    /// The keys whose change in `new` an automatic reload does not take. It takes only the paths of a certificate and its key, since
+    /// any other change could cut peers off, or let strangers in after the loss of a file.
+    pub(crate) fn waiting_tls_keys(&self, new: &Self) -> BTreeSet<&'static str> {
+        let mut waiting = BTreeSet::from_iter(self.rpc_tls.waiting_keys(&new.rpc_tls));
+        waiting.extend(self.https_tls.waiting_keys(&self.offered_https(new)));
         if self.tls.for_checks != new.tls.for_checks {
             waiting.insert(key!("enable_agent_tls_for_checks"));
         }
@@ -122,26 +136,38 @@ impl PortTls {
         named.into_iter().map(|(_, path)| path).filter(|path| !path.is_empty())
     }
 
-    /// Takes the paths of the certificate and its key from `new`. Returns the keys whose change is not taken.
-    fn take_certificate(&mut self, new: &Self) -> Vec<&'static str> {
-        let mut waiting = Vec::new();
-        // After the loss of a file, a port would have no certificate, or that of the other port.
-        let is_lost = new.cert_file.1.is_empty()
-            || new.key_file.1.is_empty()
-            || self.has_certificate() && rank(new.cert_file.0) < rank(self.cert_file.0);
-        if !is_lost {
-            self.cert_file.clone_from(&new.cert_file);
-            self.key_file.clone_from(&new.key_file);
-        }
-        for (old, new) in [
+    pub(crate) const fn ca_paths(&self) -> [&String; 2] {
+        [&self.ca_file.1, &self.ca_path.1]
+    }
+
+    /// The paths of the certificate and its key.
+    pub(crate) const fn pair_paths(&self) -> [&String; 2] {
+        [&self.cert_file.1, &self.key_file.1]
+    }
+
+    pub(crate) const fn has_pair(&self) -> bool {
+        !self.cert_file.1.is_empty() && !self.key_file.1.is_empty()
+    }
+
+    pub(crate) fn take_pair_paths(&mut self, other: &Self) {
+        self.cert_file.clone_from(&other.cert_file);
+        self.key_file.clone_from(&other.key_file);
+    }
+
+    /// The keys whose change in `new` an automatic reload does not take.
+    fn waiting_keys(&self, new: &Self) -> Vec<&'static str> {
+        let mut kept = vec![
             (&self.ca_file, &new.ca_file),
             (&self.ca_path, &new.ca_path),
-            (&self.cert_file, &new.cert_file),
-            (&self.key_file, &new.key_file),
             (&self.min_version, &new.min_version),
             (&self.cipher_suites, &new.cipher_suites),
             (&self.curves, &new.curves),
-        ] {
+        ];
+        if !new.has_pair() {
+            kept.extend([(&self.cert_file, &new.cert_file), (&self.key_file, &new.key_file)]);
+        }
+        let mut waiting = Vec::new();
+        for (old, new) in kept {
             if old.1 != new.1 {
                 waiting.push(if rank(new.0) > rank(old.0) || old.1.is_empty() {
                     new.0

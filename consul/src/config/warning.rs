@@ -78,4 +78,10 @@ pub(crate) enum Warning {
         "{key} no longer has a CA that this agent trusts: its removal is waiting for `consul reload`, SIGHUP or a restart"
     )]
     RemovalWaits { key: &'static str },
+    #[error(
+        "{key}: the new certificate {why}, so peers might refuse it, and the old one stays: correct that, or install it as it is with `consul reload`"
+    )]
+    CertificateWaits { key: &'static str, why: &'static str },
+    #[error("{key}: the new certificate is not valid yet: the old one stays until it is")]
+    CertificateIsEarly { key: &'static str },
 }

@@ -8,6 +8,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use rustls::pki_types::UnixTime;
 use uwasa_agent::file::read_text;
 use uwasa_consul_config::files::{self, Select, Unread};
 
@@ -36,6 +37,8 @@ pub(super) struct FileChanges {
     seen_since: Instant,
     /// The files at the start, or at the last attempt to reload. So a broken file is tried, and logged, only once.
     tried: Hashes,
+    /// When a certificate that the last attempt has held back becomes valid.
+    retry_at: Option<UnixTime>,
 }
 
 impl FileChanges {
@@ -52,6 +55,7 @@ impl FileChanges {
             seen,
             seen_since: Instant::now(),
             tried: seen,
+            retry_at: None,
         }
     }
 
@@ -60,7 +64,12 @@ impl FileChanges {
         self.tls_paths_in_force = tls_paths(config);
     }
 
-    /// Reads the files. Returns whether they differ from those last tried, and have been unchanged for long enough.
+    /// Makes a reload due at this time, even if no file changes.
+    pub(super) const fn retry_at(&mut self, time: Option<UnixTime>) {
+        self.retry_at = time;
+    }
+
+    /// Reads the files. Returns whether they are worth another attempt, and have been unchanged for long enough.
     pub(super) fn is_reload_due(&mut self) -> bool {
         let config = config_hash(&self.words);
         if config != self.seen.config
@@ -72,7 +81,8 @@ impl FileChanges {
         if hashes != self.seen {
             (self.seen, self.seen_since) = (hashes, Instant::now());
         }
-        self.seen != self.tried && self.seen_since.elapsed() >= QUIET_TIME
+        let is_time = self.retry_at.is_some_and(|time| time <= UnixTime::now());
+        (self.seen != self.tried || is_time) && self.seen_since.elapsed() >= QUIET_TIME
     }
 
     /// As [`Self::is_reload_due`], but a change that is due counts as tried from now on.
@@ -80,6 +90,7 @@ impl FileChanges {
         let is_due = self.is_reload_due();
         if is_due {
             self.tried = self.seen;
+            self.retry_at = None;
         }
         is_due
     }
@@ -88,6 +99,7 @@ impl FileChanges {
     pub(super) fn skip_change(&mut self) {
         self.is_reload_due();
         self.tried = self.seen;
+        self.retry_at = None;
     }
 }
 

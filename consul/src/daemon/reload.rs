@@ -13,7 +13,7 @@ use super::watches::Watches;
 use crate::agent::RunningAgent;
 use crate::agent::tokens::Tokens;
 use crate::config::fault::Fault;
-use crate::config::{self, Config, Warning, load};
+use crate::config::{self, Config, load};
 use crate::{dns, tls, watch};
 
 /// How the line about a failed reload begins.
@@ -117,7 +117,7 @@ impl Reloader {
     /// Reloads for an operator who gets no answer, and logs a failure.
     pub(super) async fn reload_or_log(&mut self) {
         if let Err(error) = self.reload().await {
-            self.log_failure(NOTHING, error.faults()).await;
+            self.log_failure(NOTHING, Vec::new(), Some(error)).await;
         }
     }
 
@@ -126,24 +126,26 @@ impl Reloader {
         let Changed { rest, tls, tls_config, withheld } = match self.read_changes().await {
             Ok(Some(changed)) => changed,
             Ok(None) => return,
-            Err(error) => return self.log_failure(NOTHING, error.faults()).await,
+            Err(error) => return self.log_failure(NOTHING, Vec::new(), Some(error)).await,
         };
         let is_renewed = !tls.has_files_of(&self.agent.tls.settings());
         if let Err(error) = self.replace_tls(&tls, tls_config) {
-            return self.log_failure(NOTHING, error.faults()).await;
+            return self.log_failure(NOTHING, Vec::new(), Some(error)).await;
         }
         for warning in withheld.warnings {
             tracing::warn!(target: "agent", "{warning}");
         }
-        let mut faults = withheld.faults;
-        let done = match rest {
-            Ok(read) if faults.is_empty() => self.apply(read, Trigger::ChangedFiles).await,
-            Ok(_) => Ok(()),
-            Err(error) => Err(error),
+        if let Some(changes) = &mut self.changes {
+            changes.retry_at(withheld.starts.into_iter().min());
+        }
+        let faults = withheld.faults;
+        let error = match rest {
+            Ok(read) if faults.is_empty() => self.apply(read, Trigger::ChangedFiles).await.err(),
+            Ok(_) => None,
+            Err(error) => Some(error),
         };
-        faults.extend(done.err().iter().flat_map(DaemonError::faults));
-        if !faults.is_empty() {
-            self.log_failure(if is_renewed { ONLY_TLS } else { NOTHING }, faults).await;
+        if !faults.is_empty() || error.is_some() {
+            self.log_failure(if is_renewed { ONLY_TLS } else { NOTHING }, faults, error).await;
         }
     }
 
@@ -157,11 +159,8 @@ impl Reloader {
         let changed = blocking(move || {
             let config = load_again(&words, &agent.config);
             let mut withheld = tls::Withheld::default();
-            if let Ok(config) = &config {
-                let keys = tls_config.take_certificates(config).into_iter();
-                withheld.warnings.extend(keys.map(|key| Warning::NeedsReload { key }));
-            }
-            let tls = agent.tls.settings().renew(&tls_config, &mut withheld)?;
+            let tls =
+                agent.tls.settings().renew(&mut tls_config, config.as_ref().ok(), &mut withheld)?;
             Ok(Changed { rest: config.and_then(Read::new), tls, tls_config, withheld })
         });
         let changed = changed.await?;
@@ -172,13 +171,23 @@ impl Reloader {
         changed.map(Some)
     }
 
-    /// Logs the places of the faults. It takes no error, because the text of one may quote a secret.
-    async fn log_failure(&self, outcome: &'static str, mut faults: Vec<Fault>) {
+    /// Logs the places of `faults` and of those of `error`, whose own text may quote a secret.
+    async fn log_failure(
+        &self,
+        outcome: &'static str,
+        mut faults: Vec<Fault>,
+        error: Option<DaemonError>,
+    ) {
+        faults.extend(error.iter().flat_map(DaemonError::faults));
+        // `consul reload` would quote any error, but is no advice: if it succeeds, it applies all that was held back.
+        let is_within_file =
+            matches!(error, Some(DaemonError::Config(error)) if error.is_within_file());
+        let hint = if is_within_file { " (`consul validate` says more)" } else { "" };
         let words = self.words.clone();
         let log = move || {
             config::locate(&words, &mut faults);
             let faults = Vec::from_iter(faults.iter().map(Fault::to_string)).join("; ");
-            tracing::error!(target: "agent", "{outcome}: {faults} (`consul validate` or `consul reload` shows the values)");
+            tracing::error!(target: "agent", "{outcome}: {faults}{hint}");
         };
         // The thread fails only if the agent is ending.
         let _ = blocking(log).await;

@@ -1,20 +1,16 @@
 //! The CAs and the certificate of one port, and what an automatic reload may change about them.
 
-use rustls::client::verify_server_name;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::ParsedCertificate;
+use rustls::RootCertStore;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::sign::CertifiedKey;
-use rustls::{CertificateError, RootCertStore};
 
-use super::error::SettingError;
+use super::error::{FileError, SettingError};
 use super::expiry::{Certificates, Usage};
+use super::explain::Validity;
 use super::files;
+use super::flaws::{Flaw, PeerChecks};
 use crate::config::fault::Fault;
 use crate::config::{PortTls, Warning};
-
-const UNKNOWN_ISSUER: &str = "the new certificate is from no CA that this agent trusts, so peers might refuse it: add its CA, or run `consul reload`";
-const OTHER_NAME: &str =
-    "the new certificate lacks the name of this datacenter's servers, so peers would refuse it";
 
 /// The contents of the files of a port.
 #[derive(Clone, Debug, Default)]
@@ -28,17 +24,12 @@ pub(super) struct Credentials {
 /// What an automatic reload has left as it was.
 #[derive(Debug, Default)]
 pub(crate) struct Withheld {
-    /// The files that cannot be used.
+    /// The files that the configuration names, and that cannot be used.
     pub(crate) faults: Vec<Fault>,
-    /// The CAs that are still trusted.
+    /// The changes that wait for an operator's reload, or for their time.
     pub(crate) warnings: Vec<Warning>,
-}
-
-/// What the peers of a port check about this agent's certificate.
-#[derive(Clone, Copy, Default)]
-pub(super) struct PeerChecks<'a> {
-    pub(super) issuer: bool,
-    pub(super) name: Option<&'a ServerName<'static>>,
+    /// When the certificates that are not valid yet begin.
+    pub(crate) starts: Vec<UnixTime>,
 }
 
 impl Credentials {
@@ -56,28 +47,76 @@ impl Credentials {
     }
 
     /// Reads the files again for an automatic reload. No CA is lost, and the certificate stays unless the new one can take its place.
+    ///
+    /// `port` has the paths in force, and `named` those of the configuration, if that is valid. The paths of a pair come into force
+    /// when it has loaded. Only a named path yields a fault, because the log points at the line that has it.
     pub(super) fn renew(
         &self,
-        port: &PortTls,
+        port: &mut PortTls,
+        named: Option<&PortTls>,
         checks: PeerChecks<'_>,
         withheld: &mut Withheld,
     ) -> Self {
-        let mut next = self.with_added_authorities(port, withheld);
-        let (pair, mut problems) = ([&port.cert_file, &port.key_file], Vec::new());
-        let mut used = self.used.successor();
-        let own = files::own(pair, next.authorities.as_ref(), &mut used, &mut problems);
-        let mut faults = Vec::from_iter(problems.iter().map(SettingError::fault));
-        if let Some(problem) = own.as_ref().and_then(|own| next.setback(&own.cert, checks)) {
-            faults.push(Fault::of_key(port.cert_file.0, problem));
-        }
-        if faults.is_empty() {
-            next.own = own;
-            next.used.adopt(&used, |_, _| true);
-        } else {
+        let mut unnamed = Withheld::default();
+        let mut next = match named.filter(|named| named.ca_paths() == port.ca_paths()) {
+            Some(named) => self.with_added_authorities(named, withheld),
+            None => self.with_added_authorities(port, &mut unnamed),
+        };
+        let offered = named.filter(|named| named.has_pair());
+        if let Some(offered) = offered
+            && next.take_pair(self, offered, checks, withheld)
+        {
+            port.take_pair_paths(offered);
+        } else if offered.is_some_and(|offered| offered.pair_paths() == port.pair_paths())
+            || !next.take_pair(self, port, checks, &mut unnamed)
+        {
             next.used.adopt(&self.used, |usage, _| usage == Usage::Own);
         }
-        withheld.faults.extend(faults);
+        withheld.starts.extend(unnamed.starts);
+        // An invalid configuration probably still names the paths in force, so a reload after its repair would apply these changes.
+        if named.is_none() {
+            withheld.warnings.extend(unnamed.warnings);
+        }
         next
+    }
+
+    /// Takes the pair that `port` names if it can replace that of `before`, and returns whether it has.
+    fn take_pair(
+        &mut self,
+        before: &Self,
+        port: &PortTls,
+        checks: PeerChecks<'_>,
+        withheld: &mut Withheld,
+    ) -> bool {
+        let mut used = before.used.successor();
+        let mut problems = Vec::new();
+        let authorities = self.authorities.as_ref();
+        let own =
+            files::own([&port.cert_file, &port.key_file], authorities, &mut used, &mut problems);
+        for problem in &problems {
+            withheld.faults.push(problem.fault());
+            if let SettingError::File { error, .. } = problem
+                && let FileError::Outdated(_, Validity::NotYetValid(start)) = error
+            {
+                withheld.starts.push(*start);
+            }
+        }
+        if !problems.is_empty() {
+            return false;
+        }
+        let Some(own) = own else { return false };
+        if let Some(present) = &before.own
+            && let Some(flaw) = checks.setback(&present.cert, &own.cert, authorities)
+        {
+            withheld.warnings.push(flaw.warning(port.cert_file.0));
+            if let Flaw::NotValidBefore(start) = flaw {
+                withheld.starts.push(start);
+            }
+            return false;
+        }
+        self.own = Some(own);
+        self.used.adopt(&used, |_, _| true);
+        true
     }
 
     /// These credentials with the CAs that the files have now in addition. `used` has only the CAs.
@@ -103,32 +142,6 @@ impl Credentials {
             withheld.warnings.push(Warning::RemovalWaits { key });
         }
         Self { authorities: (!all.is_empty()).then_some(all), own: self.own.clone(), used }
-    }
-
-    /// Why peers that accept the present certificate would refuse `chain`. They are assumed to trust the same CAs as this agent.
-    fn setback(
-        &self,
-        chain: &[CertificateDer<'static>],
-        checks: PeerChecks<'_>,
-    ) -> Option<&'static str> {
-        let present = &self.own.as_ref()?.cert;
-        let is_foreign = |chain: &[CertificateDer<'static>]| {
-            let verified = self.authorities.as_ref().map(|known| files::verify(chain, known));
-            matches!(
-                verified,
-                Some(Err(CertificateError::UnknownIssuer | CertificateError::BadSignature))
-            )
-        };
-        let has_name = |chain: &[CertificateDer<'static>]| {
-            let parsed = chain.first().and_then(|first| ParsedCertificate::try_from(first).ok());
-            parsed
-                .zip(checks.name)
-                .is_some_and(|(own, name)| verify_server_name(&own, name).is_ok())
-        };
-        if checks.issuer && is_foreign(chain) && !is_foreign(present) {
-            return Some(UNKNOWN_ISSUER);
-        }
-        (has_name(present) && !has_name(chain)).then_some(OTHER_NAME)
     }
 
     /// Whether both have the same certificate and the same CAs.

@@ -77,7 +77,7 @@ pub(super) fn verify(
 
 /// Why a certificate is expired or not yet valid. An empty root store suffices, because validity is checked before the
 /// issuer.
-fn outdated(certificate: &CertificateDer<'static>) -> Option<Validity> {
+pub(super) fn outdated(certificate: &CertificateDer<'static>) -> Option<Validity> {
     let verified = verify(std::slice::from_ref(certificate), &RootCertStore::empty());
     verified.err().as_ref().and_then(Validity::of)
 }
@@ -161,6 +161,7 @@ pub(super) fn own(
 ) -> Option<CertifiedKey> {
     let chain = given(certificate, certificates, problems);
     let key = given(private, key, problems);
+    // From here on the log may have the value of `cert_file`: it has named a file with a certificate, so it is no misplaced secret.
     let chain = chain?;
     let ((setting, certificate), (key_setting, private)) = (certificate, private);
     chain.iter().for_each(|link| used.add(Usage::Own, Path::new(certificate), link));

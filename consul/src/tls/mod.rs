@@ -6,6 +6,7 @@ mod error;
 mod expiry;
 mod explain;
 mod files;
+mod flaws;
 mod issued;
 mod keys;
 mod peer;

@@ -7,24 +7,23 @@ use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{
-    CertificateError, ClientConfig, Error, RootCertStore, ServerConfig, SupportedProtocolVersion,
-};
+use rustls::{CertificateError, ClientConfig, Error, ServerConfig, SupportedProtocolVersion};
 use uwasa_consul_core::doctor::{Certificate, CertificateKind};
 
 use super::client::{ClientOptions, TlsClient};
-use super::credentials::{Credentials, PeerChecks, Withheld};
+use super::credentials::{Credentials, Withheld};
 use super::error::SettingError;
 use super::expiry::{Certificates, Usage};
+use super::flaws::PeerChecks;
 use super::issued::{Issued, refuse_as_server, without_clients_ca};
 use super::peer::{Handshake, Peer, Role};
-use super::verify::ServerVerifier;
-use super::{TlsError, provider, provider_with};
-use crate::config::{self, Config, PortTls};
+use super::verify::{ServerVerifier, client_verifier};
+use super::{TlsError, provider_with};
+use crate::config::{self, Config, PortTls, Warning};
 
 /// The TLS settings of all connections. The default is no TLS.
 #[derive(Clone, Debug, Default)]
@@ -85,11 +84,6 @@ fn have_same_files(one: &PortTls, other: &PortTls) -> bool {
     let [one, other] =
         [one, other].map(|port| [&port.ca_file, &port.ca_path, &port.cert_file, &port.key_file]);
     one == other
-}
-
-fn client_verifier(known: RootCertStore) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-    Ok(WebPkiClientVerifier::builder_with_provider(Arc::new(known), Arc::new(provider()))
-        .build()?)
 }
 
 impl ClientPolicy {
@@ -164,28 +158,53 @@ impl Settings {
         Self::build(config, rpc_files, https_files)
     }
 
-    /// The settings after an automatic reload, which only adds CAs and renews certificates. `config` must be the configuration of
-    /// these settings, but for the paths of the certificates and keys. A file that cannot be used holds back no other.
+    /// The settings after an automatic reload, which only adds CAs and renews certificates. A file that cannot be used holds back no
+    /// other. `config` is the configuration of these settings, and gets the paths of the pairs that load. `new` is that of the files,
+    /// if they are valid.
     ///
     /// # Errors
     /// rustls refuses the result.
-    pub(crate) fn renew(&self, config: &Config, withheld: &mut Withheld) -> Result<Self, TlsError> {
-        let (rpc, https) = (&config.rpc_tls, &config.https_tls);
-        let switches = [rpc.verify_incoming, rpc.verify_outgoing, rpc.verify_server_hostname];
-        let checks = PeerChecks {
-            issuer: switches.iter().any(Option::is_some),
-            name: if config.server { self.server.as_ref() } else { None },
+    pub(crate) fn renew(
+        &self,
+        config: &mut Config,
+        new: Option<&Config>,
+        withheld: &mut Withheld,
+    ) -> Result<Self, TlsError> {
+        let waiting = new.into_iter().flat_map(|new| config.waiting_tls_keys(new));
+        withheld.warnings.extend(waiting.map(|key| Warning::NeedsReload { key }));
+        let named_rpc = new.map(|new| &new.rpc_tls);
+        let named_https = new.map(|new| config.offered_https(new));
+        let is_shared = have_same_files(&config.https_tls, &config.rpc_tls)
+            && named_rpc
+                .zip(named_https.as_ref())
+                .is_none_or(|(rpc, https)| have_same_files(rpc, https))
+            && self.https_files.is_like(&self.rpc_files);
+        let checks = self.peer_checks(config);
+        let rpc_files = self.rpc_files.renew(&mut config.rpc_tls, named_rpc, checks, withheld);
+        let https_files = if is_shared {
+            config.https_tls.take_pair_paths(&config.rpc_tls);
+            rpc_files.clone()
+        } else {
+            // The callers of HTTPS have CAs of their own.
+            let checks = PeerChecks::default();
+            self.https_files.renew(&mut config.https_tls, named_https.as_ref(), checks, withheld)
         };
-        let rpc_files = self.rpc_files.renew(rpc, checks, withheld);
-        let https_files =
-            if have_same_files(https, rpc) && self.https_files.is_like(&self.rpc_files) {
-                rpc_files.clone()
-            } else {
-                // The callers of HTTPS have CAs of their own.
-                self.https_files.renew(https, PeerChecks::default(), withheld)
-            };
         withheld.warnings.dedup();
         Self::build(config, rpc_files, https_files)
+    }
+
+    /// What the peers of the server port check, as far as this agent's own configuration tells.
+    fn peer_checks(&self, config: &Config) -> PeerChecks<'_> {
+        let rpc = &config.rpc_tls;
+        let switches = [rpc.verify_incoming, rpc.verify_outgoing, rpc.verify_server_hostname];
+        let is_verified = switches.iter().any(Option::is_some) || config.issues_certificates();
+        if config.server {
+            let as_client = rpc.verify_incoming.is_some();
+            PeerChecks { as_server: is_verified, as_client, name: self.server.as_ref() }
+        } else {
+            // Servers often have `verify_incoming` while their clients do not.
+            PeerChecks { as_client: is_verified, ..PeerChecks::default() }
+        }
     }
 
     /// Whether both have the same certificates and CAs.

@@ -1,4 +1,4 @@
-//! Verifiers of server certificates.
+//! Verifiers of certificates.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use rustls::crypto::{
     verify_tls13_signature_with_raw_key,
 };
 use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
-use rustls::server::ParsedCertificate;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;
@@ -21,6 +22,14 @@ use super::TlsError;
 
 fn algorithms() -> WebPkiSupportedAlgorithms {
     super::provider().signature_verification_algorithms
+}
+
+/// Requires a client's certificate from one of these CAs.
+pub(super) fn client_verifier(
+    known: RootCertStore,
+) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+    let provider = Arc::new(super::provider());
+    Ok(WebPkiClientVerifier::builder_with_provider(Arc::new(known), provider).build()?)
 }
 
 /// Requires a certificate from a trusted CA. Servers are dialled by address, so a name is verified only if one is given

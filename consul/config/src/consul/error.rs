@@ -30,9 +30,14 @@ impl ParseError {
         match self {
             Self::Syntax(error) => vec![Fault::of_syntax(path, error)],
             Self::Keys(errors) => Vec::from_iter(errors.first.iter().map(|key| {
-                let problem =
-                    if key.error.reason.is_some() { INVALID } else { "the key is unknown" };
-                Fault::of_field(path, key.position, &key.error.path, problem)
+                let field: &str = &key.error.path;
+                if key.error.reason.is_some() {
+                    return Fault::of_field(path, key.position, field, INVALID);
+                }
+                // An unknown key among the tokens may be a secret that has changed places with its kind.
+                let is_token = field.to_ascii_lowercase().starts_with("acl.tokens.");
+                let field = if is_token { "acl.tokens" } else { field };
+                Fault::of_field(path, key.position, field, "the key is unknown")
             })),
         }
     }

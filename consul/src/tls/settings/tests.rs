@@ -5,6 +5,7 @@ use std::path::Path;
 use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -253,14 +254,30 @@ impl Renewing {
 
     /// Returns what the reload logs.
     fn renew(&mut self, config: &Value) -> String {
-        let waiting = self.in_force.take_certificates(&Self::config(self.dir.path(), config));
+        let new = Self::config(self.dir.path(), config);
         let mut withheld = Withheld::default();
-        self.settings = self.settings.renew(&self.in_force, &mut withheld).unwrap();
+        self.settings = self.settings.renew(&mut self.in_force, Some(&new), &mut withheld).unwrap();
         let warnings = Vec::from_iter(withheld.warnings.iter().map(ToString::to_string));
         let faults = Vec::from_iter(withheld.faults.iter().map(ToString::to_string));
-        [Vec::from_iter(waiting.into_iter().map(str::to_owned)), warnings, faults]
-            .concat()
-            .join("|")
+        [warnings, faults].concat().join("|")
+    }
+
+    /// Writes the pair `rpc` with a server's name. Without an authority, it signs itself.
+    fn write(
+        &self,
+        authority: Option<&Authority>,
+        change: impl FnOnce(&mut CertificateParams),
+    ) -> CertificateDer<'static> {
+        let mut params = CertificateParams::new([SERVER.to_owned()]).unwrap();
+        change(&mut params);
+        let key = KeyPair::generate().unwrap();
+        let certificate = match authority {
+            Some(authority) => params.signed_by(&key, authority).unwrap(),
+            None => params.self_signed(&key).unwrap(),
+        };
+        fs::write(self.dir.path().join("rpc.pem"), certificate.pem()).unwrap();
+        fs::write(self.dir.path().join("rpc.key"), key.serialize_pem()).unwrap();
+        certificate.der().clone()
     }
 
     fn rpc_certificate(&self) -> CertificateDer<'static> {
@@ -344,4 +361,96 @@ fn an_automatic_reload_holds_back_only_a_certificate_that_peers_would_refuse() {
     assert_eq!(agent.renew(&two_ports()), "tls.https.key_file: the file has no key");
     assert_eq!(agent.rpc_certificate(), renewed);
     assert!(agent.settings.https.is_some());
+}
+
+#[test]
+fn any_new_verification_error_holds_a_certificate_back() {
+    let (ours, foreign) = (authority("ours"), authority("foreign"));
+    let mut agent = Renewing::new(&ours, &two_ports());
+    let first = agent.rpc_certificate();
+    agent.write(None, |params| params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained));
+    assert!(agent.renew(&two_ports()).contains("fails verification"));
+    for (issuer, usage) in [(&foreign, ClientAuth), (&ours, ClientAuth), (&ours, ServerAuth)] {
+        agent.write(Some(issuer), |params| params.extended_key_usages = vec![usage]);
+        assert!(agent.renew(&two_ports()).contains("lacks an extended key usage"));
+    }
+    assert_eq!(agent.rpc_certificate(), first);
+}
+
+#[test]
+fn a_certificate_needs_only_the_usages_of_its_role() {
+    let ours = authority("ours");
+    for (is_server, usage) in [(true, ServerAuth), (false, ClientAuth)] {
+        let mut config = two_ports();
+        config["tls"]["defaults"]["verify_incoming"] = json!(false);
+        let mut agent = Renewing::new(&ours, &config);
+        agent.in_force.server = is_server;
+        let renewed = agent.write(Some(&ours), |params| params.extended_key_usages = vec![usage]);
+        assert_eq!(agent.renew(&config), "");
+        assert_eq!(agent.rpc_certificate(), renewed);
+    }
+}
+
+#[test]
+fn a_certificate_that_is_not_valid_yet_is_tried_again_at_its_start() {
+    let ours = authority("ours");
+    let mut agent = Renewing::new(&ours, &two_ports());
+    let named = agent.in_force.clone();
+    for (ahead, new) in [(600, Some(&named)), (7_200, Some(&named)), (600, None)] {
+        let start = Duration::from_secs(UnixTime::now().as_secs() + ahead);
+        agent.write(Some(&ours), |params| {
+            params.not_before = (SystemTime::UNIX_EPOCH + start).into()
+        });
+        let mut withheld = Withheld::default();
+        let next = agent.settings.renew(&mut agent.in_force, new, &mut withheld).unwrap();
+        assert!(next.has_files_of(&agent.settings));
+        assert_eq!(withheld.starts, [UnixTime::since_unix_epoch(start)]);
+    }
+}
+
+#[test]
+fn the_expiry_of_the_present_certificate_does_not_hide_that_it_has_the_same_flaw() {
+    let (ours, foreign) = (authority("ours"), authority("foreign"));
+    let mut agent = Renewing::new(&ours, &two_ports());
+    let expired =
+        agent.write(Some(&foreign), |params| params.not_after = rcgen::date_time_ymd(2020, 1, 1));
+    agent.settings.rpc_files.own.as_mut().unwrap().cert = vec![expired];
+    for _ in 0..2 {
+        let renewed = agent.write(Some(&foreign), |_| {});
+        assert_eq!(agent.renew(&two_ports()), "");
+        assert_eq!(agent.rpc_certificate(), renewed);
+    }
+}
+
+#[test]
+fn a_certificate_loads_at_new_paths_under_a_less_specific_key() {
+    let ours = authority("ours");
+    let pair = |name: &str| json!({"cert_file": format!("DIR/{name}.pem"), "key_file": format!("DIR/{name}.key")});
+    let config = json!({"tls": {"https": pair("https"), "internal_rpc": pair("rpc")}});
+    let mut agent = Renewing::new(&ours, &config);
+    for name in ["second", "third"] {
+        let renewed = write_pair(agent.dir.path(), name, &ours, SERVER);
+        assert_eq!(agent.renew(&json!({"tls": {"defaults": pair(name)}})), "");
+        assert_eq!(agent.rpc_certificate(), renewed);
+        assert!(agent.settings.https_files.is_like(&agent.settings.rpc_files));
+    }
+}
+
+#[test]
+fn a_path_that_has_failed_to_load_does_not_come_into_force() {
+    let ours = authority("ours");
+    let mut agent = Renewing::new(&ours, &two_ports());
+    for (path, line) in [
+        (json!("DIR/typo.pem"), "tls.defaults.cert_file: the file does not exist"),
+        (
+            Value::Null,
+            "tls.defaults.cert_file has changed, but takes effect only after `consul reload` or SIGHUP",
+        ),
+    ] {
+        let mut config = two_ports();
+        config["tls"]["defaults"]["cert_file"] = path;
+        let renewed = agent.write(Some(&ours), |_| {});
+        assert_eq!(agent.renew(&config), line);
+        assert_eq!(agent.rpc_certificate(), renewed);
+    }
 }

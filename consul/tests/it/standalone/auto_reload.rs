@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::{Value, json};
 use uwasa_testkit::process::Signal;
@@ -119,14 +119,32 @@ fn a_lost_configuration_file_does_not_take_the_certificate_away() {
 }
 
 #[test]
-fn a_failed_reload_says_that_it_still_read_the_authority_from_its_old_path() {
+fn a_moved_authority_waits_for_an_operator_and_is_not_called_missing() {
     let mut agent = by_https(&Authority::new("ours"), &json!({"auto_reload_config": true}));
     let moved = agent.dir.path().join("moved.pem");
     fs::rename(agent.dir.path().join("ca.pem"), &moved).unwrap();
     agent.config["ca_file"] = json!(moved);
+    agent.config["service"] = json!({"name": "web"});
     agent.save();
-    wait_for_log(&agent, "nothing was reloaded");
     wait_for_log(&agent, "ca_file has changed, but takes effect only after `consul");
+    wait_for_services(&agent, &["web"]);
+    assert!(!agent.log().contains("does not exist"), "{}", agent.log());
+}
+
+#[test]
+fn a_certificate_that_is_not_valid_yet_loads_by_itself_at_its_start() {
+    let agent = by_https(&Authority::new("ours"), &json!({"auto_reload_config": true}));
+    let (dir, caller) = (agent.dir.path(), tempfile::tempdir().unwrap());
+    let mut params = rcgen::CertificateParams::new([SERVER.to_owned()]).unwrap();
+    let start = SystemTime::now() + Duration::from_secs(6);
+    params.not_before = start.into();
+    let key = rcgen::KeyPair::generate().unwrap();
+    let certificate = params.self_signed(&key).unwrap().pem();
+    fs::write(caller.path().join("ca.pem"), &certificate).unwrap();
+    fs::write(dir.join("cert.pem"), &certificate).unwrap();
+    fs::write(dir.join("key.pem"), key.serialize_pem()).unwrap();
+    wait_for("the new certificate", || answers(&agent, caller.path(), false).then_some(()));
+    assert!(agent.log().matches("the old one stays").count() <= 1, "{}", agent.log());
 }
 
 #[test]

@@ -207,7 +207,12 @@ fn the_line_about_a_failed_reload_has_the_file_the_line_and_the_key_but_no_value
         ("log_level = \"hush\"", "1): log_level: the value is invalid"),
         ("bind_addr = \"{{ hush }}\"", "1): bind_addr: the template"),
         ("recursors = [\"hush:hush\"]", "1): recursors: "),
-        ("key_file = \"hush\"", "1): key_file: the file does not exist"),
+        ("key_file = \"hush\"", "1): key_file: the file does not exist\n"),
+        ("cert_file = \"hush\"", "1): cert_file: the file does not exist\n"),
+        (
+            "acl { tokens { hush = \"agent\" } }",
+            "16): acl.tokens: the key is unknown (`consul validate`",
+        ),
         ("service { name = \"a\", meta { consul-a = \"hush\" } }", "1): service: its meta"),
         ("check { name = \"a\", args = [\"hush\"], interval = \"1s\" }", "1): check: Scripts are"),
         (
