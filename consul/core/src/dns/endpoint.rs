@@ -60,7 +60,12 @@ impl<'a> Endpoint<'a> {
     /// An instance without an `Address` is at the addresses of its node. `translate` prefers WAN addresses.
     pub(super) fn of_instance(instance: &Instance<'a>, translate: bool) -> Self {
         let service = &instance.row.service;
-        if let Some(endpoint) = translate.then(|| Self::of_instance_in_wan(instance)).flatten() {
+        if instance.is_self_named {
+            let wan = translate.then(|| Self::of_node_in_wan(instance.node)).flatten();
+            wan.unwrap_or_else(|| Self::of_node(instance.node))
+        } else if let Some(endpoint) =
+            translate.then(|| Self::of_instance_in_wan(instance)).flatten()
+        {
             endpoint
         } else if service.address.is_empty() {
             Self::of_node(instance.node).with_tagged_of(LAN, service)

@@ -8,6 +8,7 @@ use hickory_proto::rr::RecordType;
 use uwasa_core::duration;
 
 use super::endpoint::Endpoint;
+use super::name::{NameKind, parse};
 use super::roster::{self, Roster, Wanted};
 use super::route::{owner, query_name, rfc2782, service_and_tag, service_labels, split};
 use super::zone::Zone;
@@ -73,13 +74,39 @@ impl<'a> Zone<'a> {
         failover: Option<&Failover>,
     ) -> Option<Subject<'a>> {
         match failover {
-            Some(Failover { query, options, .. }) => self.prepared(query, options),
+            Some(Failover { query, options, .. }) => {
+                let subject = self.prepared(query, options)?;
+                Some(self.mark_self_named(subject, labels))
+            }
             None => self.find(labels),
         }
     }
 
     /// `labels` are in lower case and lack the domain. `None`: there is no such name here.
     pub(super) fn find(&mut self, labels: &[String]) -> Option<Subject<'a>> {
+        let subject = self.look_up(labels)?;
+        Some(self.mark_self_named(subject, labels))
+    }
+
+    /// Marks the instances whose address is the name with these labels. A CNAME to that address would be a loop.
+    fn mark_self_named(&self, mut subject: Subject<'a>, labels: &[String]) -> Subject<'a> {
+        let Subject::Instances { instances, .. } = &mut subject else { return subject };
+        for instance in instances {
+            let endpoint = Endpoint::of_instance(instance, self.translate);
+            // The first label rules out nearly all host names, without the cost of parsing them.
+            let first = endpoint.host.split('.').next().unwrap_or_default();
+            if endpoint.is_alias()
+                && labels.first().is_some_and(|label| label.eq_ignore_ascii_case(first))
+                && let Some(host) = parse(endpoint.host)
+                && let NameKind::Zone(named) = NameKind::new(&host, self.settings)
+            {
+                instance.is_self_named = named == labels;
+            }
+        }
+        subject
+    }
+
+    fn look_up(&mut self, labels: &[String]) -> Option<Subject<'a>> {
         self.cost += 1;
         if self.is_elsewhere(labels) {
             return None;
@@ -116,7 +143,9 @@ impl<'a> Zone<'a> {
             wanted.tag = "";
         }
         let ttl = service_ttl(settings, name);
-        if let Some(roster) = memo.map(|memo| wanted.roster(memo)) {
+        if let Some(roster) = memo.map(|memo| wanted.roster(memo))
+            && !roster.names_own_service
+        {
             self.cost += roster.examined;
             return (!roster.is_empty).then_some(Subject::Roster { roster, ttl });
         }

@@ -10,7 +10,8 @@ use uwasa_core::rng::Rng;
 
 use super::Settings;
 use super::endpoint::Endpoint;
-use super::name::{is_in_zone, parse};
+use super::name::{NameKind, is_in_zone, parse};
+use super::route::{service_and_tag, service_labels, split};
 use crate::acl::{Authorizer, Resource};
 use crate::entry::folded;
 use crate::memo::{Key, Memo, OnNode, refresh};
@@ -46,6 +47,8 @@ pub(super) struct Roster {
     pub(super) has_addresses: bool,
     /// A host name is one of the zone, and so may be a dead end.
     pub(super) leads_into_zone: bool,
+    /// A host name is one of this service's own names, so the answer depends on which of them is asked.
+    pub(super) names_own_service: bool,
     /// A member that the caller may not see.
     hidden: Option<usize>,
     /// For A, AAAA and any other type: the addresses of all usable members, in order.
@@ -62,6 +65,7 @@ struct Member {
     endpoint: Endpoint<'static>,
     /// `None` if it has neither an address nor a valid host name.
     is_in_zone: Option<bool>,
+    names_own_service: bool,
 }
 
 impl OnNode for Member {
@@ -141,6 +145,15 @@ impl<'a> Wanted<'a, '_> {
         roster
     }
 
+    /// Whether a host name is a name of this service, with any tag and datacenter.
+    fn is_named_by(&self, host: &str) -> bool {
+        let kind = parse(host).map(|name| NameKind::new(&name, self.settings));
+        let Some(NameKind::Zone(labels)) = kind else { return false };
+        service_labels(split(&labels).0)
+            .and_then(|(service, _)| service_and_tag(service))
+            .is_some_and(|(name, _)| name.eq_ignore_ascii_case(self.name))
+    }
+
     fn build(&self, former: Option<(&Version, &Roster)>, viewer: &Authorizer) -> (Roster, usize) {
         let member = |one: &Instance<'_>| {
             let endpoint = Endpoint::of_instance(one, self.translate);
@@ -156,6 +169,7 @@ impl<'a> Wanted<'a, '_> {
                 } else {
                     Some(false)
                 },
+                names_own_service: endpoint.is_alias() && self.is_named_by(endpoint.host),
             })
         };
         let former = former.map(|(version, roster)| (version, &*roster.members));
@@ -171,6 +185,7 @@ impl<'a> Wanted<'a, '_> {
             is_empty: shown().next().is_none(),
             has_addresses: shown().any(|(_, it)| !it.endpoint.is_alias()),
             leads_into_zone: shown().any(|(_, it)| it.is_in_zone == Some(true)),
+            names_own_service: shown().any(|(_, it)| it.names_own_service),
             hidden: members.iter().position(|it| !it.is_shown),
             addresses: Default::default(),
             examined: self.store.services().count(self.name, usize::MAX),
@@ -188,6 +203,7 @@ impl Roster {
             row: store.services().get(node, id)?,
             is_warning,
             named_port,
+            is_self_named: false,
         })
     }
 

@@ -105,7 +105,7 @@ impl<'a> Zone<'a> {
                 parse(endpoint.host)?,
             ));
         };
-        if instance.row.service.address.is_empty()
+        if (instance.row.service.address.is_empty() || instance.is_self_named)
             && addresses().eq(Endpoint::of_node(instance.node).addresses(RecordType::ANY))
             && let Some(name) = self.name(&instance.node.node.name, "node")
         {

@@ -15,6 +15,8 @@ pub(crate) struct Instance<'a> {
     pub(crate) is_warning: bool,
     /// The port that was asked for by name.
     pub(crate) named_port: Option<i64>,
+    /// Its address is the DNS name that is being looked up, so the address of its node stands in.
+    pub(crate) is_self_named: bool,
 }
 
 /// The result of a lookup.
@@ -58,6 +60,7 @@ pub(crate) fn select<'a>(
                 row,
                 is_warning: health == Health::Warning,
                 named_port: None,
+                is_self_named: false,
             });
         }
     }
