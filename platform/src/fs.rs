@@ -53,6 +53,27 @@ pub fn sync_path(path: &Path) -> io::Result<()> {
     sync(&File::options().read(true).write(cfg!(windows)).open(path)?)
 }
 
+/// [`fs::create_dir_all`], after which a power cut cannot take the directory away: the directories that hold the new ones are synced.
+pub fn create_dir_durably(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let new = path.ancestors().take_while(|dir| !dir.exists()).count();
+    fs::create_dir_all(&path)?;
+    if new == 0 {
+        // An installer may have made the directory a moment ago. Its parent may be on a file system that is none of our business.
+        if let Some(parent) = fs::canonicalize(&path).ok().as_deref().and_then(Path::parent) {
+            let _ = sync_path(parent);
+        }
+    }
+    for holder in path.ancestors().skip(1).take(new) {
+        match sync_path(holder) {
+            // The user may be allowed to write to a directory, but not to open it.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
+            synced => synced?,
+        }
+    }
+    Ok(())
+}
+
 /// [`fs::rename`]. On Windows it is retried for half a second, because virus scanners briefly hold new files open.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     const ERROR_ACCESS_DENIED: i32 = 5;

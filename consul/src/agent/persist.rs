@@ -31,9 +31,21 @@ pub(super) enum Error {
     #[error(transparent)]
     Edit(#[from] EditError),
     #[error("the change cannot be saved and was not made: {0}")]
-    Disk(#[from] local_state::Error),
+    Disk(local_state::Error),
+    #[error("the change cannot be saved, but may take effect when the agent restarts: {0}")]
+    InDoubt(local_state::Error),
     #[error("the agent is shutting down")]
     ShuttingDown,
+}
+
+impl From<local_state::Error> for Error {
+    fn from(error: local_state::Error) -> Self {
+        if matches!(error, local_state::Error::InDoubt(_)) {
+            Self::InDoubt(error)
+        } else {
+            Self::Disk(error)
+        }
+    }
 }
 
 /// An edit that was made: its way to the catalog, and its line for the log.
@@ -150,7 +162,9 @@ impl Writer {
             let (removals, writes) = records.into_iter().partition(|(_, record)| record.is_none());
             let removed = self.write(removals).await;
             if let Err(error) = self.write(writes).await.and(removed) {
-                if let (true, Error::Disk(error)) = (std::mem::take(&mut warns), error) {
+                if let (true, Error::Disk(error) | Error::InDoubt(error)) =
+                    (std::mem::take(&mut warns), error)
+                {
                     tracing::warn!(target: "agent", "the state of checks is not saved, and a restart would find an older one: {error}");
                 }
                 if self.failed.is_empty() {

@@ -26,6 +26,9 @@ pub(crate) enum Error {
     Io { action: &'static str, path: PathBuf, error: io::Error },
     #[error("cannot read {}: {error}: run the version that wrote it, or remove the file", path.display())]
     Newer { path: PathBuf, error: RecordError },
+    /// This error came after a file was replaced or removed.
+    #[error(transparent)]
+    InDoubt(Box<Self>),
 }
 
 pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
@@ -88,6 +91,16 @@ impl LocalStateDir {
             prepared.push((new.map_err(failed("write", &path))?, path));
         }
         let mut has_changed = false;
+        self.install(prepared, &mut has_changed)
+            .map_err(|error| if has_changed { Error::InDoubt(Box::new(error)) } else { error })
+    }
+
+    /// Renames the new files to their paths, and removes the paths without one.
+    fn install(
+        &self,
+        prepared: Vec<(Option<TempPath>, PathBuf)>,
+        has_changed: &mut bool,
+    ) -> Result<(), Error> {
         for (new, path) in prepared {
             match new {
                 Some(mut new) => {
@@ -99,9 +112,9 @@ impl LocalStateDir {
                     done => done.map_err(failed("remove", &path))?,
                 },
             }
-            has_changed = true;
+            *has_changed = true;
         }
-        if has_changed { sync_dir(&self.dir) } else { Ok(()) }
+        if *has_changed { sync_dir(&self.dir) } else { Ok(()) }
     }
 
     /// A synced temporary file, which only its owner can read.

@@ -1,11 +1,12 @@
 //! One agent per data directory.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 use uwasa_agent::go::errors::os_text;
+use uwasa_platform::fs::create_dir_durably;
 use uwasa_platform_runtime::files;
 
 /// Why an agent cannot have its data directory.
@@ -30,7 +31,7 @@ impl DataDirLock {
     /// # Errors
     /// [`LockError`].
     pub(crate) fn acquire(dir: &Path) -> Result<Self, LockError> {
-        let created = fs::create_dir_all(dir).map_err(files::LockError::Open);
+        let created = create_dir_durably(dir).map_err(files::LockError::Open);
         match created.and_then(|()| files::lock_dir(dir)) {
             Ok(directory) => Ok(Self { _directory: directory }),
             Err(files::LockError::Open(error)) => Err(LockError::Create(dir.to_owned(), error)),

@@ -152,20 +152,25 @@ impl Server {
     fn fail(&mut self, error: Arc<StorageError>, now: Instant) {
         let Stage::Running(replica) = &mut self.stage else { return };
         if !self.disk.has_failed() {
-            tracing::error!(target: "agent", "changes are refused: nothing was changed: {error}");
+            tracing::error!(target: "agent", "changes are refused: {error}");
         }
-        let mut refused: Vec<AskId> = self.disk.held.drain(..).map(|(id, _)| id).collect();
+        let refusal = Failed::Disk(Arc::clone(&error));
+        // Held requests were never proposed, so the disk cannot have them.
+        let held = self.disk.held.drain(..);
+        self.outputs.extend(held.map(|(id, _)| Output::Answer(id, Err(refusal.clone()))));
         // A committed membership change waits for this write, and learners may have applied it already.
         if replica.is_sole_voter() && replica.has_applied_all() {
             self.disk.unwritten = Batch::default();
-            refused.extend(std::mem::take(&mut self.asks));
+            let is_in_doubt = matches!(*error, StorageError::InDoubt(_));
+            let failed = if is_in_doubt { Failed::InDoubt(Arc::clone(&error)) } else { refusal };
+            for id in std::mem::take(&mut self.asks) {
+                self.outputs.push(Output::Answer(id, Err(failed.clone())));
+            }
             // The same settings worked at startup. The restarted replica begins with a write, which probes the disk.
             let _ = replica.reset_to_applied(draw_seed(&mut self.rng), now);
         } else {
             replica.step_down(now);
         }
-        let answer = |id| Output::Answer(id, Err(Failed::Disk(Arc::clone(&error))));
-        self.outputs.extend(refused.into_iter().map(answer));
         (self.disk.error, self.disk.due) = (Some(error), Some(now.plus_nanos(RETRY_INTERVAL)));
     }
 }

@@ -36,6 +36,10 @@ pub enum Failed {
     /// The WAL cannot be written. The request had no effect.
     #[error("nothing was changed: {0}")]
     Disk(Arc<StorageError>),
+    /// The WAL write that held the request has failed, but a restart may find it on the disk. The text begins like that of a
+    /// broken call, because agents and programs already take that for an unknown outcome.
+    #[error("rpc error making call: the write may have taken effect: {0}")]
+    InDoubt(Arc<StorageError>),
     /// The servers do not support the request, which had no effect. A server answers this to a subscription if it serves none.
     #[error("not all servers run this version")]
     Outdated,

@@ -112,6 +112,22 @@ fn a_full_disk_refuses_writes_keeps_reads_and_takes_the_first_write_after_it() {
 }
 
 #[test]
+fn after_a_failed_sync_only_a_write_that_never_reached_the_disk_is_called_without_effect() {
+    let files = MemoryFiles::new();
+    let mut server = open(&files, 1).unwrap();
+    files.fail_syncs(true);
+    let written = settle(&mut server, vec![put(1)], Instant::ZERO).remove(0).unwrap_err();
+    let doubt =
+        "rpc error making call: the write may have taken effect: cannot write data/server/log-";
+    assert!(written.starts_with(doubt), "{written}");
+    let held = settle(&mut server, vec![put(2)], Instant::ZERO).remove(0).unwrap_err();
+    assert!(held.starts_with("nothing was changed: "), "{held}");
+    files.fail_syncs(false);
+    assert_eq!(settle(&mut server, vec![put(3)], Instant::ZERO), [Ok(())]);
+    assert_eq!(keys(&open(&files, 2).unwrap()), 1);
+}
+
+#[test]
 fn a_sole_voter_with_a_full_disk_keeps_no_session_timer_in_the_past() {
     let files = MemoryFiles::new();
     let mut server = open(&files, 1).unwrap();

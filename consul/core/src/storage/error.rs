@@ -17,6 +17,9 @@ pub enum StorageError {
         /// The error of the file system.
         reason: String,
     },
+    /// A write of the WAL has failed with this error, and the disk may have its records all the same.
+    #[error(transparent)]
+    InDoubt(Box<Self>),
     /// A file is damaged or missing.
     #[error("{} {problem}. Nothing was changed. {}", path.display(), remedy(path, *is_salvageable))]
     Corrupt {

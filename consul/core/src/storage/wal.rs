@@ -273,7 +273,7 @@ impl Wal {
     }
 
     /// Appends and syncs records. `first` is the index of their first entry, or of the next entry if they hold none.
-    /// After an error, none of the records counts as written.
+    /// After an error, none of the records counts as written. After [`StorageError::InDoubt`], a restart may still find them.
     pub(super) fn append(&mut self, first: u64, records: &[u8]) -> Result<(), StorageError> {
         if self.is_closing {
             self.begin_segment(first)?;
@@ -281,7 +281,9 @@ impl Wal {
         let write = [&marker(self.end.offset, self.closed.last().copied()), records].concat();
         let (offset, zeros) = (self.end.offset, self.next_prefill(write.len() as u64));
         let file = &mut self.opened()?.segment;
-        let written = file.write_at(offset, &write).and_then(|()| {
+        let written = file.write_at(offset, &write);
+        let has_reached_sync = written.is_ok();
+        let synced = written.and_then(|()| {
             if let Some(zeros) = zeros.clone()
                 && file.prefill(zeros.clone()).is_err()
             {
@@ -290,11 +292,14 @@ impl Wal {
             }
             file.sync()
         });
-        if let Err(error) = written {
+        if let Err(error) = synced {
             // If this fails too, the next segment overrides what is left.
-            let _ = file.set_len(offset);
+            let cut = file.set_len(offset);
+            // A failed write may have stored some records. After a failed sync, a later one proves nothing about the disk.
+            let is_undone = !has_reached_sync && cut.and_then(|()| file.sync()).is_ok();
             self.is_closing = true;
-            return Err(failed(&*self.files, "write", &numbered(PREFIX, self.end.segment))(error));
+            let error = failed(&*self.files, "write", &numbered(PREFIX, self.end.segment))(error);
+            return Err(if is_undone { error } else { StorageError::InDoubt(Box::new(error)) });
         }
         self.end.offset += write.len() as u64;
         self.prefilled = zeros.map_or(self.prefilled, |zeros| zeros.end);

@@ -30,7 +30,7 @@ impl Directory {
     /// Creates the directory and tries a write, so that a standby does not fail only when it takes over.
     pub(super) fn open(path: &Path) -> Result<Self, SnapshotAgentError> {
         let prepare = || {
-            fs::create_dir_all(path)?;
+            uwasa_platform::fs::create_dir_durably(path)?;
             tempfile::tempfile_in(path)?;
             std::path::absolute(path).map(Self)
         };

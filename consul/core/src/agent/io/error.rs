@@ -13,7 +13,7 @@ const NO_LEADER: &str = "No cluster leader";
 const NO_SERVER: &str = "No known Consul servers";
 const UNREACHABLE: &str = "Remote DC has no server currently reachable";
 /// How the errors of another server begin that say nothing about the request: a lost leadership, a WAL that cannot be
-/// written, and a failed call to the leader.
+/// written, and a failed call to the leader or a write that is [in doubt](Failed::InDoubt).
 const TRANSIENT: [&str; 3] =
     ["leadership lost", "nothing was changed: ", "rpc error making call: "];
 

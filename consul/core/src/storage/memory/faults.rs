@@ -99,6 +99,11 @@ fn last_replacement(segment: &[u8], mut next: u64) -> Option<(usize, usize)> {
 }
 
 impl MemoryFiles {
+    /// Sets whether syncs fail. Writes keep working.
+    pub fn fail_syncs(&self, fails: bool) {
+        self.disk().fails_syncs = fails;
+    }
+
     /// Runs a job of a process that dies meanwhile: the job stops before a random operation, or just completes. What it
     /// wrote stays in the page cache; call [`Self::power_cut`] next if the machine goes down too.
     pub fn interrupt(&self, job: Job, rng: &mut Rng) {

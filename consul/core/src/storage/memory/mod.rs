@@ -34,6 +34,8 @@ struct Disk {
     directory_id: u64,
     capacity: Option<u64>,
     process: Process,
+    /// Every sync fails, as on a device that has gone away.
+    fails_syncs: bool,
     /// The time of day. Files have no age until it is set.
     now: Option<Duration>,
 }
@@ -215,6 +217,9 @@ impl MemoryFiles {
     fn syncing(&self) -> io::Result<MutexGuard<'_, Disk>> {
         let mut disk = self.disk();
         disk.process.reach_sync()?;
+        if disk.fails_syncs {
+            return Err(io::Error::other("input/output error"));
+        }
         Ok(disk)
     }
 }
