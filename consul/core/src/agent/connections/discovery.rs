@@ -286,7 +286,7 @@ impl Connections<'_> {
             self.review_cluster();
             if self.shared.links.open(link).is_some() {
                 self.requests().meet_acls(&hello);
-                // The server may have lost its entries for this node.
+                // The server may have lost its entries for this node. After a restore, it greets again for this purpose.
                 self.local_sync().request_sync(true);
             }
             return;

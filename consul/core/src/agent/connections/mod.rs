@@ -10,6 +10,7 @@ mod claims;
 mod consul_servers;
 mod discovery;
 mod inbound;
+mod resync;
 mod seeds;
 mod status;
 mod wan;

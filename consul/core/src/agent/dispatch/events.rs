@@ -50,6 +50,7 @@ impl Agent {
         if self.shared.view.store.restored_at() != before.store.restored_at() {
             // The local state is newer than the backup.
             self.local_sync().request_sync(true);
+            self.connections().resync_clients();
             self.membership().request_reconcile();
         }
         if Arc::ptr_eq(&before.status, &self.shared.view.status) {

@@ -226,6 +226,7 @@ impl Agent {
                 Timer::Heartbeat => self.connections().heartbeat(),
                 Timer::FloodJoin => self.connections().flood_join(),
                 Timer::Redial(link) => self.connections().redial(link),
+                Timer::Resync(link) => self.connections().resync(link),
                 Timer::ChooseServer => self.connections().choose_server(),
                 Timer::Rebalance => self.connections().rebalance(),
                 Timer::FailedServers => self.connections().probe_failed_servers(),

@@ -40,6 +40,8 @@ pub(in crate::agent) enum Timer {
     Report,
     /// The trials of `consul doctor` that have failed are repeated.
     Trials,
+    /// A server has the client on this link sync, after a restore.
+    Resync(LinkId),
     Task(RequestId),
 }
 

@@ -1,8 +1,11 @@
 //! What agents decide around Raft: forwarding, blocking queries, anti-entropy, `serfHealth` and leaving.
 
 use serde_json::Value;
+use uuid::Uuid;
+use uwasa_consul_core::agent::restore::{Next, Restore};
 use uwasa_consul_core::agent::{Input, MemberStatus};
 use uwasa_consul_core::server::SessionEnd;
+use uwasa_consul_core::store::Snapshot;
 use uwasa_core::time::SECOND;
 
 use super::runs;
@@ -289,4 +292,38 @@ fn a_leader_that_leaves_hands_over_and_is_removed_before_it_ends() {
         assert_eq!(world.voters(new), others);
         assert_eq!(put(&mut world, new, "/v1/kv/k", ""), "true");
     }
+}
+
+#[test]
+fn idle_clients_register_their_services_again_within_five_seconds_of_a_restore() {
+    let (mut world, leader) = cluster(1);
+    let clients = [CLIENT, world.add_machine(None), world.add_machine(None)];
+    world.pass(5 * SECOND);
+    let mut backup = Some(Snapshot::of(world.replica(leader).store()));
+    for client in clients {
+        put(&mut world, client, "/v1/agent/service/register", r#"{"Name": "web"}"#);
+    }
+    // Until then, the clients compare their last writes with the catalog once more.
+    world.pass(20 * SECOND);
+    let (mut restore, mut next) = (Restore::new(Uuid::from_u128(1)), Next::Read);
+    loop {
+        next = match next {
+            Next::Read => match backup.take() {
+                Some(chunk) => restore.on_chunk(chunk, 1),
+                None => restore.on_end(true),
+            },
+            Next::Submit(request) => {
+                let ticket = world.submit(leader, *request);
+                assert_eq!(text(&mut world, ticket).0, 200);
+                restore.on_outcome(Ok(()))
+            }
+            Next::Done(result) => break result.unwrap(),
+        };
+    }
+    let instances = |world: &Testbed| {
+        let all = world.replica(leader).store().services().all();
+        all.filter(|row| row.service.name == "web").count()
+    };
+    assert!(instances(&world) < clients.len());
+    world.wait_for(5 * SECOND, "the registrations", |world| instances(world) == clients.len());
 }

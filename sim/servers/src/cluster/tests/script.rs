@@ -29,6 +29,8 @@ pub(super) enum Pending {
     Request(Box<uwasa_consul_core::api::Request>),
     /// The response to a local change, which waits for the catalog.
     Edit(Response),
+    /// A call whose response carries nothing.
+    Call,
 }
 
 /// One host. Its settings apply from the next start on.
@@ -149,6 +151,7 @@ impl Cluster {
                     (Pending::Request(request), Ok(done)) => {
                         http::respond(&request, done.render().into_reply().expect("a reply"))
                     }
+                    (Pending::Call, Ok(_)) => Response::empty(200),
                     (_, Err(error)) => Response::text(500, error.to_string()),
                 });
                 return None;

@@ -355,6 +355,21 @@ impl Testbed {
         ticket
     }
 
+    /// Submits a call to an agent, as its driver does.
+    pub(super) fn submit(&mut self, machine: usize, request: RpcRequest) -> Ticket {
+        let ticket = self.responses.len();
+        self.responses.push(None);
+        self.act(|cluster, context| {
+            let agent = &mut cluster.hosts[machine].process.as_mut().unwrap().agent;
+            let id = agent.submit(request, context.local(host(machine)));
+            let script = cluster.script.as_mut().unwrap();
+            script.machines[machine].pending.insert(id, (ticket, Pending::Call));
+            cluster.drain(host(machine), context);
+            cluster.runnable.push(host(machine));
+        });
+        ticket
+    }
+
     pub(super) fn has_response(&self, ticket: Ticket) -> bool {
         self.responses[ticket].is_some()
     }
