@@ -1,4 +1,5 @@
-//! Console output. A terminal gets control characters escaped; pipes and files get the bytes unchanged, for scripts.
+//! Console output. Control characters in messages and names are escaped, also in a pipe, which may end at a terminal, as with
+//! `ssh HOST consul maint`. Only data, such as a KV value, reaches a pipe or a file unchanged.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -7,7 +8,7 @@ use std::process::ExitCode;
 
 use uwasa_core::text::shown;
 
-/// Writes bytes. On a terminal, control characters other than newline and tab are written as escapes.
+/// Writes data. On a terminal, control characters other than newline and tab are written as escapes.
 pub(crate) fn write(mut out: impl Write + IsTerminal, bytes: &[u8]) {
     let written = if out.is_terminal() {
         out.write_all(shown(&String::from_utf8_lossy(bytes), "\n\t").as_bytes())
@@ -18,19 +19,25 @@ pub(crate) fn write(mut out: impl Write + IsTerminal, bytes: &[u8]) {
     let _ = written.and_then(|()| out.flush());
 }
 
-/// A name for standard output. On a terminal newlines and tabs are escaped too, so that it cannot forge a row.
+/// A name with its newlines and tabs escaped too, so that it cannot forge a row.
 pub(crate) fn one_line(name: &str) -> Cow<'_, str> {
-    if std::io::stdout().is_terminal() { shown(name, "") } else { Cow::Borrowed(name) }
+    shown(name, "")
 }
 
-/// Writes a line to standard output, escaped if that is a terminal.
+/// Writes a message and a newline. A text with the line endings of Windows, such as the rules of a policy, keeps them in a pipe.
+fn write_line(out: impl Write + IsTerminal, text: &str) {
+    let lines = Vec::from_iter(text.split("\r\n").map(|line| shown(line, "\n\t")));
+    write(out, (lines.join("\r\n") + "\n").as_bytes());
+}
+
+/// Writes a line to standard output, escaped.
 pub(crate) fn say(line: &str) {
-    write(std::io::stdout().lock(), format!("{line}\n").as_bytes());
+    write_line(std::io::stdout().lock(), line);
 }
 
-/// Writes a line to standard error, escaped if that is a terminal.
+/// Writes a line to standard error, escaped.
 pub(crate) fn warn(line: &(impl Display + ?Sized)) {
-    write(std::io::stderr().lock(), format!("{line}\n").as_bytes());
+    write_line(std::io::stderr().lock(), &line.to_string());
 }
 
 /// Prints why a command failed, and returns exit status 1.

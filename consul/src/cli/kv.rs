@@ -1,5 +1,8 @@
 //! `kv get`, `kv put`, `kv delete`.
 
+use std::borrow::Cow;
+use std::io::IsTerminal as _;
+
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use uwasa_agent::go::base64;
@@ -94,7 +97,9 @@ pub(super) fn get(call: &Call) -> CommandResult {
         call.warn_unused(&["base64", "detailed"], "-keys lists names only");
         let params = [("keys", ""), ("separator", call.text("separator"))];
         let names: Option<Vec<String>> = find(call, key, &params).context(QUERYING)?;
-        names.iter().flatten().for_each(|name| say(&one_line(name)));
+        for name in names.iter().flatten() {
+            write_line(&shown_key(name));
+        }
         return Ok(0);
     }
     call.warn_unused(&["separator"], "it needs -keys");
@@ -102,9 +107,9 @@ pub(super) fn get(call: &Call) -> CommandResult {
     if call.is("recurse") {
         for (at, pair) in found.unwrap_or_default().iter().enumerate() {
             if call.is("detailed") {
-                say(&format!("{}{}", if at > 0 { "\n" } else { "" }, details(call, pair)));
+                write_line(&format!("{}{}", if at > 0 { "\n" } else { "" }, details(call, pair)));
             } else {
-                write(&[one_line(&pair.key).as_bytes(), b":", &shown(call, pair), b"\n"].concat());
+                write(&[shown_key(&pair.key).as_bytes(), b":", &shown(call, pair), b"\n"].concat());
             }
         }
         return Ok(0);
@@ -113,11 +118,20 @@ pub(super) fn get(call: &Call) -> CommandResult {
         return Err(KvError::NotFound { key: key.to_owned() }.into());
     };
     if call.is("detailed") {
-        say(&details(call, pair));
+        write_line(&details(call, pair));
     } else {
         write(&[&*shown(call, pair), b"\n"].concat());
     }
     Ok(0)
+}
+
+fn write_line(data: &str) {
+    write(format!("{data}\n").as_bytes());
+}
+
+/// A key as `kv get` prints it. A pipe gets it unchanged, like a value, so that a script can pass it to another command.
+fn shown_key(key: &str) -> Cow<'_, str> {
+    if std::io::stdout().is_terminal() { one_line(key) } else { Cow::Borrowed(key) }
 }
 
 /// A value, as it is or in base64.
@@ -135,7 +149,7 @@ fn details(call: &Call, pair: &Pair) -> String {
     pairs(&[
         ("CreateIndex", pair.create_index.to_string()),
         ("Flags", pair.flags.to_string()),
-        ("Key", one_line(&pair.key).into_owned()),
+        ("Key", shown_key(&pair.key).into_owned()),
         ("LockIndex", pair.lock_index.to_string()),
         ("ModifyIndex", pair.modify_index.to_string()),
         ("Session", session),

@@ -38,7 +38,7 @@ pub(super) fn on_terminal(agent: &Agent, line: &str) -> String {
 }
 
 #[test]
-fn control_characters_are_escaped_on_a_terminal_only() {
+fn control_characters_reach_a_pipe_only_in_the_data_of_kv_get() {
     let agent = dev(&json!({}));
     let name = "a\u{1b}[2J\nb\u{9b}";
     let service = json!({"Service": name, "Tags": [name]});
@@ -62,6 +62,15 @@ fn control_characters_are_escaped_on_a_terminal_only() {
         assert!(text.contains(r"a\u001b[2J\nb\u009b"), "{line}: {text:?}");
         assert!(!text.contains(['\u{1b}', '\u{9b}', '\u{7}']), "{line}: {text:?}");
     }
+    put(&agent, "/v1/agent/maintenance?enable=true&reason=a%1B[2J%0Ab%C2%9B", &json!(null));
+    for line in ["maint", "catalog services", "catalog services -tags", "catalog nodes"] {
+        let text = run(&agent, line).1;
+        assert!(text.contains(r"a\u001b[2J\nb\u009b"), "{line}: {text:?}");
+        assert!(!text.contains(['\u{1b}', '\u{9b}']), "{line}: {text:?}");
+    }
+    let listed = run(&agent, "catalog services -format=json").1;
+    assert!(!listed.contains('\u{9b}'), "{listed:?}");
+    assert_eq!(serde_json::from_str::<Value>(&listed).unwrap()[name], json!([name]));
     assert_eq!(on_terminal(&agent, "kv get value"), "\\u001b]0;x\\u0007\n\tb\n");
     assert_eq!(run(&agent, "kv get value").1, "\u{1b}]0;x\u{7}\n\tb\n");
     assert_eq!(run(&agent, "kv get -keys").1, format!("{name}\nvalue\n"));
