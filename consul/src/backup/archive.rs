@@ -72,6 +72,11 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
+    /// The datacenter of which the backup was made, if the backup names it.
+    pub(crate) fn datacenter(&self) -> Option<String> {
+        self.origin()?.datacenter().map(str::to_owned)
+    }
+
     /// The cluster of which the backup was made. One of 0.1.6 or earlier has no cluster id, so its servers stand in.
     pub(crate) fn origin(&self) -> Option<Origin> {
         if let Some(inventory) = &self.inventory {

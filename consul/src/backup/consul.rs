@@ -61,13 +61,14 @@ pub(super) async fn save(
     Ok((index, chunks))
 }
 
+/// Returns the datacenter that the backup names.
 pub(super) async fn restore(
     agent: &RunningAgent,
     datacenter: &str,
     mut upload: impl Read + Send + 'static,
     token: &Secret,
-) -> Result<(), Error> {
-    let mut file = blocking(move || verified(&mut upload)).await??;
+) -> Result<Option<String>, Error> {
+    let (mut file, source) = blocking(move || verified(&mut upload)).await??;
     let mut stream = begin(agent, Operation::Restore, datacenter, token).await?;
     blocking(move || {
         Handle::current().block_on(async {
@@ -78,7 +79,7 @@ pub(super) async fn restore(
             {
             }
             let _ = timeout(STALL_TIMEOUT, stream.shutdown()).await;
-            reply(&mut stream).await.map(drop)
+            reply(&mut stream).await.map(|_| source)
         })
     })
     .await?
@@ -89,7 +90,8 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 }
 
 /// Consul's leader panics at a backup of Uwasa 0.1.7 or earlier, so no byte is sent before the whole archive has been read.
-fn verified(upload: &mut dyn Read) -> Result<File, api::Error> {
+/// Returns the archive, and the datacenter that it names.
+fn verified(upload: &mut dyn Read) -> Result<(File, Option<String>), api::Error> {
     let failed = |error: io::Error| {
         api::Error::Failed(format!(
             "the backup cannot be buffered in {}: {error}",
@@ -105,5 +107,5 @@ fn verified(upload: &mut dyn Read) -> Result<File, api::Error> {
         return Err(api::Error::Invalid(why.to_owned()));
     }
     file.rewind().map_err(failed)?;
-    Ok(file)
+    Ok((file, contents.datacenter()))
 }

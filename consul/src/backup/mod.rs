@@ -7,5 +7,5 @@ mod restore;
 mod save;
 mod transfer;
 
-pub(crate) use restore::restore;
+pub(crate) use restore::{DATACENTER_HEADER, datacenter_in, restore};
 pub(crate) use save::{Download, Downloads, save};

@@ -12,10 +12,13 @@ use uwasa_consul_core::api;
 use uwasa_consul_core::http::Response;
 use uwasa_consul_core::rpc::RpcRequest;
 
-use super::archive::{self, ArchiveError};
+use super::archive::{self, ArchiveError, Contents};
 use super::transfer::{AT_ONCE, Transfer, Transfers};
 use crate::agent::RunningAgent;
 use crate::rng;
+
+/// The header in which the response to a restore names the datacenter of the backup.
+pub(crate) const DATACENTER_HEADER: &str = "X-Consul-Snapshot-Datacenter";
 
 static RESTORING: Transfers = Transfers::new();
 
@@ -64,29 +67,52 @@ pub(crate) async fn restore(
     let upload = Upload { transfer, body, rest: Bytes::new() };
     if agent.driver.uses_consul() {
         let restored = super::consul::restore(agent, datacenter, upload, token).await;
-        return restored
-            .map_or_else(|error| api::Error::from(error).into(), |()| Response::empty(200));
+        return match restored {
+            Ok(source) => success(source, &[]),
+            Err(error) => api::Error::from(error).into(),
+        };
     }
     match run(agent, datacenter, upload, token).await {
-        Ok(losses) if losses.is_empty() => Response::empty(200),
-        Ok(losses) => {
-            losses.iter().for_each(
-                |line| tracing::warn!(target: "agent", "restored a backup of Consul. {line}"),
-            );
-            Response::text(200, losses.join("\n") + "\n")
+        Ok(None) => success(None, &[]),
+        Ok(Some(contents)) => {
+            let losses = Vec::from_iter(contents.inventory.iter().flat_map(|it| it.losses()));
+            for line in &losses {
+                tracing::warn!(target: "agent", "restored a backup of Consul. {line}");
+            }
+            success(contents.datacenter(), &losses)
         }
         Err(Failure::Denied(denied)) => denied.into(),
         Err(error) => Response::text(500, error.to_string()),
     }
 }
 
-/// Returns a line for each kind of record that was left out.
+/// The response to the restore of a backup of datacenter `source`. `losses` has a line for each kind of record that was left out.
+fn success(source: Option<String>, losses: &[String]) -> Response {
+    let response = if losses.is_empty() {
+        Response::empty(200)
+    } else {
+        Response::text(200, losses.join("\n") + "\n")
+    };
+    // The name comes from a file, and a header cannot carry every text.
+    match source.filter(|name| name.len() <= 256 && name.bytes().all(|it| it.is_ascii_graphic())) {
+        Some(name) => response.with(DATACENTER_HEADER, name),
+        None => response,
+    }
+}
+
+/// The datacenter of the backup, if this is the response to a restore.
+pub(crate) fn datacenter_in(response: &Response) -> Option<&str> {
+    let header = response.headers.iter().find(|(name, _)| *name == DATACENTER_HEADER);
+    header.map(|(_, value)| value.as_str())
+}
+
+/// Returns what the backup holds beside its rows.
 async fn run(
     agent: &RunningAgent,
     datacenter: &str,
     upload: Upload,
     token: &Secret,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Option<Contents>, Failure> {
     let (sender, mut chunks) = mpsc::channel(2);
     let mut unpacking = tokio::task::spawn_blocking(move || {
         let mut size = 0;
@@ -107,7 +133,7 @@ async fn run(
             Next::Read => match chunks.recv().await {
                 Some((bytes, chunk)) => restore.on_chunk(chunk, bytes),
                 None => {
-                    unpacked = (&mut unpacking).await.map(|read| read.map(|it| it.inventory));
+                    unpacked = (&mut unpacking).await.map(|read| read.map(Some));
                     restore.on_end(matches!(unpacked, Ok(Ok(_))))
                 }
             },
@@ -118,9 +144,9 @@ async fn run(
                 }
             }
             Next::Done(result) => {
-                let inventory = unpacked??;
+                let contents = unpacked??;
                 result?;
-                return Ok(inventory.iter().flat_map(|it| it.losses()).collect());
+                return Ok(contents);
             }
         };
     }

@@ -167,6 +167,28 @@ impl Kind {
         prefix.map(|prefix| self.complete(call, prefix)).transpose()
     }
 
+    /// Deletes an object, and says so under its `title`. The servers refuse an unknown token. For an unknown object of another
+    /// kind they answer that it is gone, so that scripts can repeat their cleanup, and only a read tells the difference.
+    fn delete(self, call: &Call, title: &str, id: &str) -> CommandResult {
+        let rest = format!("/{id}");
+        // The read of an unknown policy gets 403. If the caller's token is the cause of that, the deletion fails too.
+        let is_absent = self != Self::Token
+            && matches!(
+                self.request(call, ("read", "GET"), &rest, None),
+                Err(AclError::Request {
+                    error: ApiError::Status(StatusError { status: 403 | 404, .. }),
+                    ..
+                })
+            );
+        self.request(call, ("delete", "DELETE"), &rest, None)?;
+        if is_absent {
+            say(&format!("{title} not found: see acl {} list", self.name()));
+        } else {
+            say(&format!("{title} {id:?} deleted successfully"));
+        }
+        Ok(0)
+    }
+
     /// The object that the flags name.
     fn find(self, call: &Call) -> Result<Value, AclError> {
         let rest = match self.given_id(call)? {
@@ -219,9 +241,7 @@ pub(super) fn delete(call: &Call, kind: Kind) -> CommandResult {
         Some(id) => id,
         None => kind.find(call)?["ID"].as_str().unwrap_or_default().to_owned(),
     };
-    kind.request(call, ("delete", "DELETE"), &format!("/{id}"), None)?;
-    say(&format!("{kind:?} {id:?} deleted successfully"));
-    Ok(0)
+    kind.delete(call, &format!("{kind:?}"), &id)
 }
 
 pub(super) fn bootstrap(call: &Call) -> CommandResult {

@@ -327,8 +327,9 @@ impl Api {
     ) -> Result<Incoming, ApiError> {
         let (url, body) = (self.url(path, params), http_client::whole(Bytes::new()));
         let sent = http_client::stream("GET", &url, &self.headers, body, &self.tls).await;
-        self.mention_proxy(sent.as_ref().map(|(status, _)| *status));
-        successful_stream(sent.map_err(|error| ApiError::Stream(Box::new(error)))?).await
+        self.mention_proxy(sent.as_ref().map(|response| response.status().as_u16()));
+        let response = sent.map_err(|error| ApiError::Stream(Box::new(error)))?;
+        Ok(successful_stream(response).await?.into_body())
     }
 
     /// Sends a request that must succeed, and streams both bodies.
@@ -340,10 +341,10 @@ impl Api {
         method: &str,
         path: &str,
         body: http_client::Upload,
-    ) -> Result<Incoming, ApiError> {
+    ) -> Result<http_client::Streamed, ApiError> {
         let url = self.url(path, &[]);
         let sent = http_client::stream(method, &url, &self.headers, body, &self.tls).await;
-        self.mention_proxy(sent.as_ref().map(|(status, _)| *status));
+        self.mention_proxy(sent.as_ref().map(|response| response.status().as_u16()));
         successful_stream(sent.map_err(|error| ApiError::send(method, &url, error))?).await
     }
 
@@ -395,11 +396,14 @@ pub(super) fn successful(response: Fetched) -> Result<Fetched, ApiError> {
     Err(StatusError { status: response.status, body: response.body }.into())
 }
 
-async fn successful_stream((status, body): http_client::Streamed) -> Result<Incoming, ApiError> {
+async fn successful_stream(
+    response: http_client::Streamed,
+) -> Result<http_client::Streamed, ApiError> {
+    let status = response.status().as_u16();
     if status == 200 {
-        return Ok(body);
+        return Ok(response);
     }
-    let body = body.collect().await.map(|text| text.to_bytes()).unwrap_or_default();
+    let body = response.into_body().collect().await.map(|text| text.to_bytes()).unwrap_or_default();
     Err(StatusError { status, body }.into())
 }
 

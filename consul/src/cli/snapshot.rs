@@ -23,6 +23,7 @@ use super::call::{Call, CommandResult};
 use super::error::{CliError, Context as _, QUERYING};
 use super::text::pairs;
 use super::{say, warn};
+use crate::backup::DATACENTER_HEADER;
 use crate::backup::archive::{self, ArchiveError, Contents, HEAD_BYTES};
 use crate::{http_client, storage};
 
@@ -125,7 +126,7 @@ pub(super) async fn fetch(
 ) -> Result<NamedTempFile, CliError> {
     let context = "Error saving snapshot";
     let request = api.transfer("GET", PATH, http_client::whole(Bytes::new()));
-    let mut body = request.await.context(context)?;
+    let mut body = request.await.context(context)?.into_body();
     let mut spool = create().map_err(&unwritten)?;
     // A backup holds tokens.
     restrict(spool.path(), 0o600).map_err(&unwritten)?;
@@ -253,10 +254,14 @@ pub(super) fn restore(call: &Call) -> CommandResult {
     let beginning = beginning().map_err(|error| SnapshotError::Open { path, error })?;
     let body = FileBody(io::Cursor::new(beginning).chain(file));
     let sent = call.api.transfer("PUT", PATH, body.boxed());
-    let losses =
-        call.api.runtime.block_on(async { sent.await?.collect().await.map_err(ApiError::Body) });
-    let losses = losses.context("Error restoring snapshot")?.to_bytes();
+    let context = "Error restoring snapshot";
+    let (head, body) = call.api.runtime.block_on(sent).context(context)?.into_parts();
+    let losses = call.api.runtime.block_on(body.collect()).map_err(ApiError::Body);
+    let losses = losses.context(context)?.to_bytes();
     say("Restored snapshot");
+    if let Some(name) = head.headers.get(DATACENTER_HEADER).and_then(|it| it.to_str().ok()) {
+        say(&format!("The snapshot is of datacenter {name:?}"));
+    }
     String::from_utf8_lossy(&losses).lines().for_each(say);
     Ok(0)
 }

@@ -20,6 +20,7 @@ use super::access::Caller;
 use super::head::Head;
 use super::{Outcome, Reply, is_blocking};
 use crate::agent::RunningAgent;
+use crate::backup;
 
 /// The search for an accessor. It yields `None` without ACLs.
 type Lookup = BoxFuture<'static, Option<String>>;
@@ -71,7 +72,12 @@ impl Trail<'_> {
             return;
         }
         let (status, body) = response.map_or((200, &[][..]), |it| (it.status, &it.body));
-        let (intent, lookup) = begun.map(|it| (it.0, it.1)).unzip();
+        let (mut intent, lookup) = begun.map(|it| (it.0, it.1)).unzip();
+        if let Some(intent) = &mut intent
+            && let Some(datacenter) = response.and_then(backup::datacenter_in)
+        {
+            intent.name_backup(datacenter);
+        }
         let actions = intent.map(|it| it.finish(status, body, &mut self.agent.registrations()));
         let lookup = match refusal.as_ref().and_then(|it| it.accessor) {
             Some(word) => self.without_lookup(word),

@@ -105,8 +105,8 @@ pub(crate) struct Fetch<'a> {
     pub(crate) tls: &'a TlsClient,
 }
 
-/// A status, and a body that is read as it comes.
-pub(crate) type Streamed = (u16, Incoming);
+/// A response whose body is read as it comes.
+pub(crate) type Streamed = Response<Incoming>;
 
 /// The body of a request.
 pub(crate) type Upload = http_body_util::combinators::BoxBody<Bytes, io::Error>;
@@ -183,8 +183,7 @@ pub(crate) async fn stream(
     tls: &TlsClient,
 ) -> Result<Streamed, Error> {
     let request = Request::new(method, url, headers)?;
-    let response = open(&request, request.host(), body, tls, true).await?;
-    Ok((response.status().as_u16(), response.into_body()))
+    open(&request, request.host(), body, tls, true).await
 }
 
 /// Sends one request on a connection of its own.

@@ -32,7 +32,7 @@ enum Effect {
     Plain,
     /// The response shows the ACL object, whose id the leader may have chosen.
     WritesAcl,
-    /// The servers accept any id, so it may be a secret that was pasted in its place.
+    /// The servers accept any id of a policy or role, and older ones that of a token. So it may be a secret that was pasted in its place.
     DeletesAcl(Kind, Uuid),
     /// With a hash of what is registered.
     Registers(Table, u64),
@@ -91,6 +91,13 @@ impl Intent {
             }
             true
         });
+    }
+
+    /// Adds the datacenter of the backup to the line of a restore.
+    pub fn name_backup(&mut self, datacenter: &str) {
+        for (action, _) in &mut self.steps {
+            *action = std::mem::take(action).with("backup of datacenter", datacenter);
+        }
     }
 
     /// The lines for a response with this status and body.

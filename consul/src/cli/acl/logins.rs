@@ -7,7 +7,6 @@ use super::{AclError, Kind};
 use crate::cli::call::{Call, CommandResult};
 use crate::cli::error::CliError;
 use crate::cli::text;
-use crate::console::say;
 
 /// The flags that set a text, each with its field.
 const METHOD_TEXTS: [(&str, &str); 5] = [
@@ -96,9 +95,7 @@ pub(in crate::cli) fn delete(call: &Call, kind: Kind) -> CommandResult {
     } else {
         ("Binding rule", kind.given_id(call)?.ok_or(AclError::NoId)?)
     };
-    kind.request(call, ("delete", "DELETE"), &format!("/{id}"), None)?;
-    say(&format!("{title} {id:?} deleted successfully"));
-    Ok(0)
+    kind.delete(call, title, &id)
 }
 
 pub(in crate::cli) fn list_rules(call: &Call) -> CommandResult {

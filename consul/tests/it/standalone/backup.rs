@@ -39,6 +39,21 @@ fn indexes_stay_above_a_restored_backup_also_after_a_restart() {
 }
 
 #[test]
+fn a_restore_names_the_datacenter_of_the_backup() {
+    let other = super::dev(&json!({"datacenter": "staging"}));
+    let agent = super::dev(&json!({"log_level": "info"}));
+    let file = agent.dir.path().join("staging.snap");
+    std::fs::write(&file, get(&other, "/v1/snapshot").body).unwrap();
+    let said = command(&agent, &["snapshot", "restore", file.to_str().unwrap()]);
+    assert_eq!(said.1, "Restored snapshot\nThe snapshot is of datacenter \"staging\"\n");
+    uwasa_testkit::wait::wait_for("both lines in the log", || {
+        let log = agent.log();
+        log.contains(r#"was restored, from datacenter "staging""#)
+            && log.contains(r#"snapshot restored, backup of datacenter "staging""#)
+    });
+}
+
+#[test]
 fn a_blocking_query_wakes_when_a_restore_takes_its_key_back() {
     let agent = server();
     put(&agent, "/v1/kv/a", &json!(1));

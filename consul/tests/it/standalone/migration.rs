@@ -65,7 +65,9 @@ fn assert_answers_as_consul(agent: &Agent) {
 fn a_backup_of_consul_is_restored_and_saved_again_in_its_format() {
     let (mut agent, mut other) = (with_acls(), with_acls());
     let restored = command(agent.start().ready(), &["snapshot", "restore", BACKUP]);
-    assert_eq!(restored, (Some(0), "Restored snapshot\nLeft out: config entries (1)\n".to_owned()));
+    let said =
+        "Restored snapshot\nThe snapshot is of datacenter \"dc1\"\nLeft out: config entries (1)\n";
+    assert_eq!(restored, (Some(0), said.to_owned()));
     agent.stop(Signal::SIGKILL);
     assert_answers_as_consul(agent.start().ready());
     let as_app = |target| {

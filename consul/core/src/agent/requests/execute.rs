@@ -118,7 +118,7 @@ impl Requests<'_> {
                     Err(reply) => self.finish(task, Ok(RpcResponse::Api(reply).into())),
                 }
             }
-            Operation::Acl(write) => self.write_acl(task, write, caller),
+            Operation::Acl(write) => self.write_acl(task, write, caller, false),
             Operation::Replication => {
                 let body = self.replication_status(format);
                 self.finish(task, Ok(RpcResponse::Api(body.into()).into()));
@@ -244,7 +244,11 @@ impl Requests<'_> {
                     return Some(Registered { node: registration.node.name.clone(), task });
                 }
                 if let RpcRequest::Backup(BackupCall::Restore(Step::Commit(..), bytes)) = request {
-                    tracing::info!(target: "agent", "a snapshot of {bytes} bytes was restored");
+                    let source = match self.shared.view.store.restored_datacenter() {
+                        Some(name) => format!("datacenter {name:?}"),
+                        None => "an unknown datacenter".to_owned(),
+                    };
+                    tracing::info!(target: "agent", "a snapshot of {bytes} bytes was restored, from {source}");
                 }
                 Ok(RpcResponse::Done(Ok(())).into())
             }
@@ -267,7 +271,7 @@ impl Requests<'_> {
     }
 
     /// Waits until the state may answer a read of this mode.
-    fn read(&mut self, task: Box<Task>, consistency: Consistency) {
+    pub(super) fn read(&mut self, task: Box<Task>, consistency: Consistency) {
         if self.shared.view.needs_no_barrier(consistency, self.now)
             || self.shared.settings.mutant.is(Mutant::ReadsWithoutMajority)
         {
@@ -287,6 +291,12 @@ impl Requests<'_> {
             return self.answer_from_store(task, Authorizer::default());
         }
         let Some((task, caller)) = self.admit(task) else { return };
+        if let RpcRequest::Api(api::Request { operation: Operation::Acl(write), .. }) =
+            &*task.request
+        {
+            let write = write.clone();
+            return self.write_acl(task, &write, &caller, true);
+        }
         let Some(read) = task.read().filter(|read| read.index > 0 && !task.has_blocked) else {
             return self.answer_from_store(task, caller);
         };

@@ -120,6 +120,9 @@ pub(super) enum Invalid {
     NewTtl,
     #[error("Cannot find token {0}")]
     NoToken(Uuid),
+    /// Vault and Nomad recognize the beginning of this text. The id is left out, because it may be a secret.
+    #[error("Cannot find token to delete: give its AccessorID, not its SecretID")]
+    NothingToDelete,
     #[error("Deletion of the request's authorization token is not permitted")]
     OwnToken,
     #[error("The builtin global-read-only policy can only be renamed: create another policy")]
@@ -346,7 +349,13 @@ impl AclWrite {
         (caller, now): (Option<Uuid>, u64),
         new_id: &mut dyn FnMut() -> Uuid,
     ) -> Result<AclChange, api::Error> {
-        self.change(acls, (caller, now), new_id).map_err(|why| api::Error::Invalid(why.to_string()))
+        self.change(acls, (caller, now), new_id).map_err(|why| {
+            if matches!(why, Invalid::NothingToDelete) {
+                api::Error::NotFound(why.to_string())
+            } else {
+                api::Error::Invalid(why.to_string())
+            }
+        })
     }
 
     fn change(
@@ -409,6 +418,9 @@ impl AclWrite {
             }
             AclMutation::Delete(Kind::Token, id) if caller == Some(*id) => {
                 return Err(Invalid::OwnToken);
+            }
+            AclMutation::Delete(Kind::Token, id) if acls.token(*id).is_none() => {
+                return Err(Invalid::NothingToDelete);
             }
             AclMutation::Delete(Kind::Policy, GLOBAL_READ_ONLY) => return Err(Invalid::ReadOnly),
             AclMutation::Delete(kind, id) => AclChange::Delete(*kind, *id),

@@ -73,6 +73,12 @@ impl Origin {
         Self { datacenter: datacenter.to_owned(), cluster: Some(cluster), ..Self::default() }
     }
 
+    /// The datacenter of the backup; `None` if the backup does not say.
+    #[must_use]
+    pub fn datacenter(&self) -> Option<&str> {
+        Some(self.datacenter.as_str()).filter(|name| !name.is_empty())
+    }
+
     /// Adds a server that the catalog in a backup of Consul lists.
     pub(super) fn add_consul_server(&mut self, datacenter: String, node_id: String) {
         if has_room(&self.consul_servers, &node_id) {
@@ -103,6 +109,12 @@ impl Store {
         let index = self.restored_at().unwrap_or(0);
         let undated = self.restores.origins.iter_mut().filter(|it| it.restored_at == 0);
         undated.for_each(|it| it.restored_at = index);
+    }
+
+    /// The datacenter of the backup that was restored last, if that backup names it.
+    pub(crate) fn restored_datacenter(&self) -> Option<&str> {
+        let last = self.restores.origins.last()?;
+        if Some(last.restored_at) == self.restored_at() { last.datacenter() } else { None }
     }
 
     /// The origin of the latest restore that came from another cluster of this datacenter. The state does not know its own
@@ -155,6 +167,15 @@ mod tests {
             }
         }
         assert_eq!(restore(&mut store, Some(Origin::new("dc1", 2))), Some(2));
+    }
+
+    #[test]
+    fn a_backup_without_an_origin_does_not_get_the_datacenter_of_an_earlier_one() {
+        let mut store = Store::default();
+        restore(&mut store, Some(Origin::new("dc2", 4)));
+        assert_eq!(store.restored_datacenter(), Some("dc2"));
+        restore(&mut store, None);
+        assert_eq!(store.restored_datacenter(), None);
     }
 
     #[test]

@@ -72,6 +72,10 @@ fn commands_print_what_is_recorded() {
     let text = include_str!("../../../data/commands.json")
         .replace("1.8.7", VERSION)
         .replace(NO_AGENT, &format!("{NO_AGENT}{REMEDY}"))
+        .replace(
+            r"Restored snapshot\n",
+            r#"Restored snapshot\nThe snapshot is of datacenter \"dc1\"\n"#,
+        )
         .replace(r"agents)\n\n", &own);
     let all: Value = serde_json::from_str(&text).expect("recorded commands");
     let cases = all["cases"].as_array().expect("cases");

@@ -50,6 +50,28 @@ fn objects_are_created_merged_replaced_and_explained() {
 }
 
 #[test]
+fn the_deletion_of_an_unknown_id_is_no_success() {
+    // Three servers, so that the leader needs a read barrier before it denies the token.
+    let cluster = cluster(3, 1, |_| {});
+    let client = &cluster.agents[3];
+    let token = Token::new(client, "app", r#"key_prefix "" { policy = "read" }"#);
+    let delete = |id: &str| client.send("DELETE", &format!("/v1/acl/token/{id}"), &Value::Null);
+    let refusal = delete(&token.secret);
+    assert_eq!(refusal.status, 404);
+    assert_eq!(
+        refusal.text(),
+        "Cannot find token to delete: give its AccessorID, not its SecretID"
+    );
+    assert_eq!([delete(&token.accessor).status, delete(&token.accessor).status], [200, 404]);
+    for kind in ["policy", "role", "binding-rule"] {
+        let said = acl(client, &format!("{kind}|delete|-id={}", token.secret));
+        assert!(said.contains(" not found: ") && !said.contains(&token.secret), "{said}");
+    }
+    assert!(acl(client, "policy|delete|-name=app").contains("deleted successfully"));
+    assert!(cluster.agents.iter().all(|agent| !agent.log().contains(&token.secret)));
+}
+
+#[test]
 fn a_token_update_keeps_the_kinds_of_link_that_no_flag_names() {
     let cluster = cluster(1, 0, |_| {});
     let agent = &cluster.agents[0];

@@ -106,12 +106,13 @@ impl Requests<'_> {
         }
     }
 
-    /// Proposes a caller's write.
+    /// Proposes a caller's write. `is_current`: a read barrier has shown that the state has every acknowledged write.
     pub(in crate::agent) fn write_acl(
         &mut self,
         task: Box<Task>,
         write: &AclWrite,
         caller: &Authorizer,
+        is_current: bool,
     ) {
         if let Some(write) = write.login() {
             return self.write_login(task, write, caller);
@@ -126,6 +127,10 @@ impl Requests<'_> {
             return if self.now < task.until { self.pause(task) } else { self.retry(task) };
         }
         match write.prepare(store.acls(), (caller.accessor(), now), &mut || self.shared.new_id()) {
+            // A new or deposed leader may lack a token that works, and the caller would take that for revoked.
+            Err(api::Error::NotFound(_)) if !is_current => {
+                self.read(task, api::Consistency::Leader)
+            }
             Err(error) => self.finish(task, Ok(RpcResponse::Api(error.into()).into())),
             // It would take the place of the configured token.
             Ok(AclChange::Bootstrap(..))

@@ -150,6 +150,10 @@ impl Owner {
         let Change { object: Object { number, kind, local_to, expires }, revision, deletes } =
             *change;
         let Some(it) = self.0.iter_mut().find(|it| it.object.number == number) else { return };
+        if deletes && response.status == 404 {
+            // An earlier attempt or a restore has deleted the token.
+            return self.forget(number);
+        }
         if response.status != 200 {
             // A restore has taken what it builds on. A local token may only be ahead of replication.
             if response.status == 400 && local_to.is_none() || kind == Kind::Session {
