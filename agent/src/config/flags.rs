@@ -19,6 +19,7 @@ pub(super) struct Flags {
     /// Values of `-config-file` and `-config-dir`, in their order on the command line.
     pub(super) paths: Vec<String>,
     pub(super) flight: Option<FlightSettings>,
+    pub(super) is_only_validated: bool,
     /// Values that parse as flags but not as what they stand for: Serf's text for each.
     pub(super) problems: Vec<String>,
     pub(super) unused: Option<Unused>,
@@ -40,7 +41,7 @@ fn command() -> Command {
                 .map(|it| text(it).value_name(DURATION)),
         )
         .args(["event-handler", "join", "retry-join", "tag", "config-file", "config-dir"].map(list))
-        .args(["replay", "rejoin", "disable-compression", "syslog"].map(switch))
+        .args(["replay", "rejoin", "disable-compression", "syslog", "validate"].map(switch))
         .args(["mdns-disable-ipv4", "mdns-disable-ipv6", "flight-recorder-secrets"].map(switch))
         .args(["retry-max", "protocol", "handler-queue", "flight-recorder-size"].map(integer))
 }
@@ -89,6 +90,7 @@ pub(super) fn read(words: &[String]) -> Result<Flags, FlagError> {
         config,
         paths: paths(&matches),
         flight,
+        is_only_validated: matches.get_one::<bool>("validate").copied().unwrap_or_default(),
         problems,
         unused,
         warnings,

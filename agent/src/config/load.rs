@@ -21,6 +21,8 @@ pub(crate) struct Loaded {
     pub handlers: Vec<Handler>,
     /// The flight recorder, which only flags can ask for.
     pub flight: Option<FlightSettings>,
+    /// `-validate`: the agent is not to start.
+    pub is_only_validated: bool,
     /// What the user is warned of.
     pub warnings: Vec<String>,
     /// Remedies for what has had no effect.
@@ -67,7 +69,8 @@ pub(crate) fn load(words: &[String], interfaces: &Interfaces) -> Result<Loaded, 
     warnings.extend(settle(&mut config));
     warnings.extend(flags.unused.map(|unused| format!("Warning: {unused}")));
     warnings.extend(flags.warnings);
-    Ok(Loaded { config, handlers, flight: flags.flight, warnings, hints })
+    let is_only_validated = flags.is_only_validated;
+    Ok(Loaded { config, handlers, flight: flags.flight, is_only_validated, warnings, hints })
 }
 
 /// The least level that is logged.

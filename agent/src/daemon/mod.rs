@@ -87,7 +87,11 @@ pub(crate) fn run(words: &[String]) -> Result<ExitCode, FlagError> {
     // Serf's order of checks finds an invalid key only during the start.
     let mut later = hints(&loaded.config, &interfaces);
     later.extend(advertise::hint(&loaded.config, &interfaces));
-    let code = run_loaded(words, loaded, &interfaces, ui);
+    let code = if loaded.is_only_validated {
+        validate(&loaded.config, &interfaces, ui)
+    } else {
+        run_loaded(words, loaded, &interfaces, ui)
+    };
     ui.hints(&later);
     Ok(code)
 }
@@ -101,6 +105,14 @@ fn fail<S: AsRef<str>>(ui: Ui, problems: &[S]) -> ExitCode {
         ui.error(problem.as_ref());
     }
     ExitCode::FAILURE
+}
+
+/// Makes the checks of a start that write nothing and open no port, because an agent may be running with these files.
+fn validate(config: &Config, interfaces: &Interfaces, ui: Ui) -> ExitCode {
+    let mut problems = Vec::from_iter(level(&config.log_level).err());
+    problems.extend(resolve(config, interfaces).outcome.err().unwrap_or_default());
+    problems.extend(start::kept(config).err());
+    if problems.is_empty() { ExitCode::SUCCESS } else { fail(ui, &problems) }
 }
 
 fn run_loaded(words: &[String], loaded: Loaded, interfaces: &Interfaces, ui: Ui) -> ExitCode {
@@ -173,7 +185,7 @@ impl Daemon<'_> {
         }
         let resolved = resolution.outcome?;
         let no_signals = |error| one(format!("Error setting up signals: {error}"));
-        watch_early(telemetry.clone()).map_err(no_signals)?;
+        watch_early(telemetry.clone(), &[]).map_err(no_signals)?;
         // An address may change during the first join.
         let changes = Changes::listen();
         ui.step("Starting Serf agent...");

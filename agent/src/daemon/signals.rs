@@ -65,11 +65,12 @@ impl Signals {
 }
 
 /// From now on SIGUSR1 shows telemetry on standard error, and other signals do what they do to a program in Go.
+/// The signals in `handled` are left to the caller.
 ///
 /// # Errors
 /// A signal handler cannot be installed.
-pub fn watch_early(telemetry: Telemetry) -> io::Result<()> {
-    let Early { mut dump, mut fatal } = listen_early()?;
+pub fn watch_early(telemetry: Telemetry, handled: &[Signal]) -> io::Result<()> {
+    let Early { mut dump, mut fatal } = listen_early(handled)?;
     task::spawn(async move {
         loop {
             tokio::select! {

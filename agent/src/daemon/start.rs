@@ -31,7 +31,7 @@ pub(super) struct Started {
 }
 
 /// What the files of the agent say.
-struct Kept {
+pub(super) struct Kept {
     tags: Tags,
     keyring: Option<Keyring>,
 }
@@ -47,6 +47,11 @@ pub(super) fn start(
     handlers: &[Handler],
     interfaces: &Interfaces,
 ) -> Result<Started, String> {
+    for path in [&config.tags_file, &config.keyring_file, &config.snapshot_path] {
+        if !path.is_empty() {
+            remove_leftovers(Path::new(path));
+        }
+    }
     let kept = kept(config).map_err(|error| format!("Failed to setup the Serf agent: {error}"))?;
     tracing::info!(target: "agent", "Serf agent starting");
     if !config.gossip.is_empty() {
@@ -57,13 +62,9 @@ pub(super) fn start(
         .map_err(|error| format!("Failed to start the Serf agent: Error creating Serf: {error}"))
 }
 
-fn kept(config: &Config) -> Result<Kept, String> {
+/// Reads the files of tags and keys.
+pub(super) fn kept(config: &Config) -> Result<Kept, String> {
     let mut tags: Tags = config.tags.iter().collect();
-    for path in [&config.tags_file, &config.keyring_file, &config.snapshot_path] {
-        if !path.is_empty() {
-            remove_leftovers(Path::new(path));
-        }
-    }
     if let Some(path) = path(&config.tags_file) {
         if !tags.is_empty() {
             return Err("Tags config not allowed while using tag files".to_owned());

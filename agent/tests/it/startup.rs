@@ -283,3 +283,16 @@ fn a_reload_that_fails_keeps_everything() {
     running.read_until("==> Gracefully shutting down agent...");
     assert_eq!(running.end().2, 0);
 }
+
+#[test]
+fn a_configuration_is_validated_without_a_start() {
+    let world = World::new(10);
+    let taken = TcpListener::bind(format!("{}1:0", world.net)).unwrap();
+    let bind = format!("-bind={}", taken.local_addr().unwrap());
+    let lost = format!("-keyring-file={}", world.dir.path().join("lost").display());
+    for (flag, status) in [("-node=n", 0), ("-profile=fast", 1), ("-log-level=x", 1), (&lost, 1)] {
+        let words = ["agent", &bind, flag, "-validate"].map(str::to_owned);
+        let (stdout, stderr, exit) = Running::start(&words).end();
+        assert_eq!(exit, status, "{flag}: {stdout}{stderr}");
+    }
+}

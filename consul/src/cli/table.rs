@@ -119,6 +119,7 @@ static COMMANDS: [Command; 39] = [
                 Switch,
                 "Reload when a configuration file or certificate changes",
             ),
+            Flag("validate", Switch, "Checks the flags and files as a start does, and exits"),
             Flag("node", Text(""), "The name of this node; else the name of the machine"),
             Flag("datacenter", Text("dc1"), "The datacenter of this agent"),
             Flag("bind", Text(""), "The address for gossip"),

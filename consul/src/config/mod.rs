@@ -115,6 +115,11 @@ impl Config {
         !self.server && self.auto_encrypt.tls
     }
 
+    /// `-validate`: the agent is not to start.
+    pub(crate) fn is_only_validated(&self) -> bool {
+        self.raw.is(declare::key!("validate"))
+    }
+
     pub(crate) const fn has_acls(&self) -> bool {
         self.acl.settings.is_enabled
     }

@@ -41,17 +41,26 @@ pub(super) fn replace(
     local.load_files(new.services, new.checks, keep_requests, now).map_err(failed)
 }
 
-/// The local state at the start: the definitions of the files, and what the data directory holds.
+/// A local state with only the definitions of the files.
 ///
 /// # Errors
-/// A definition is not valid, or the data directory cannot be read.
-pub(super) fn restore(config: &Config) -> Result<(Local, Option<LocalStateDir>), DaemonError> {
+/// A definition is not valid.
+pub(super) fn of_files(config: &Config) -> Result<Local, DaemonError> {
     let interval = u64::try_from(config.checks.update_interval.as_nanos()).unwrap_or(u64::MAX);
     let mut local = Local::new(&config.node, rng::bytes(), interval);
     if config.checks.discard_output {
         local.discard_output();
     }
     replace(&mut local, definitions(config)?, true, Instant::ZERO)?;
+    Ok(local)
+}
+
+/// The local state at the start: the definitions of the files, and what the data directory holds.
+///
+/// # Errors
+/// A definition is not valid, or the data directory cannot be read.
+pub(super) fn restore(config: &Config) -> Result<(Local, Option<LocalStateDir>), DaemonError> {
+    let mut local = of_files(config)?;
     if !config.data_dir.is_empty() {
         takeover::run(Path::new(&config.data_dir), config.server)?;
     }

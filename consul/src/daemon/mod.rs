@@ -66,6 +66,12 @@ pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) 
         Err(LoadError::Problem(problem)) => return console::fail(&format!("==> {problem}")),
     };
     warnings.iter().for_each(console::warn);
+    if config.is_only_validated() {
+        return match validate(&config) {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(error) => console::fail(&format!("==> {error}")),
+        };
+    }
     let changes = config.agent.auto_reload.then(|| FileChanges::new(words, config_hash, &config));
     let lock =
         (!config.data_dir.is_empty()).then(|| DataDirLock::acquire(Path::new(&config.data_dir)));
@@ -98,6 +104,15 @@ pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) 
     code.unwrap_or_else(|error| console::fail(&format!("==> {error}")))
 }
 
+/// Reads what a start reads beside the configuration itself. It writes nothing and opens no port, because an agent may be running.
+fn validate(config: &Config) -> Result<(), DaemonError> {
+    definition::read(config.watch_definitions())?;
+    config.advertised(&Interfaces::read())?;
+    tls::Settings::read(config)?;
+    definitions::of_files(config)?;
+    Ok(())
+}
+
 async fn run_agent(
     words: &[String],
     config: Config,
@@ -105,7 +120,7 @@ async fn run_agent(
     output: Output,
 ) -> Result<ExitCode, DaemonError> {
     let telemetry = crate::telemetry::start(&config)?;
-    uwasa_agent::daemon::watch_early(telemetry.clone()).map_err(DaemonError::Signals)?;
+    let quit = signals::watch_early(telemetry.clone()).map_err(DaemonError::Signals)?;
     let followed = definition::read(config.watch_definitions())?;
     let _pid_file = PidFile::write(&config.agent.pid_file)?;
     let identity = identity(&config)?;
@@ -116,7 +131,7 @@ async fn run_agent(
     let (driver, effects) = Driver::open(settings, local, files(&config), tls.clone())?;
     driver.with(|agent, _| agent.set_rate_limits(config.limits.rates()));
     let (persistence, writer) = kept.map(Persistence::new).unzip();
-    let mut signals = Signals::install().map_err(DaemonError::Signals)?;
+    let mut signals = Signals::install(quit).map_err(DaemonError::Signals)?;
     let gossip = gossip::start(&config, &identity)?;
     let listeners = http::listen(&config)?;
     let port = rpc::listener::listen(&config)?;
@@ -157,11 +172,9 @@ async fn run_agent(
     banner::show(&agent);
     output.log.release();
     log_warnings(&agent);
-    let Signals { interrupt, terminate, hangup } = &mut signals;
-    let (settings, is_server) = (&agent.config.agent, agent.config.server);
+    let Signals { stop, hangup } = &mut signals;
     let graceful = tokio::select! {
-        _ = interrupt.recv() => !settings.skip_leave_on_interrupt.unwrap_or(is_server),
-        _ = terminate.recv() => settings.leave_on_terminate.unwrap_or(!is_server),
+        leaves = stop.next(&agent.config) => leaves,
         () = agent.shutdown.notified() => true,
         () = agent.driver.stranded() => return shut_down(&agent, &http, true).await.and(Err(DaemonError::Stranded)),
         error = join_and_serve(&agent, words, changes, followed, hangup, asked) => return Err(error),

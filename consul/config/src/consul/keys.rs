@@ -476,6 +476,7 @@ pub const FLAGS_WITHOUT_KEY: &[Flag] = &[
         kind: Type::Switch,
     },
     Flag { name: "dev", rank: 33, key: "dev", kind: Type::Switch },
+    Flag { name: "validate", rank: 99, key: "validate", kind: Type::Switch },
 ];
 
 const fn seconds(count: u64) -> Duration {

@@ -33,6 +33,9 @@ pub(super) fn run(call: &Call) -> CommandResult {
     if settings.syslog_facility.is_none() {
         call.warn_unused(&["syslog-facility"], "-syslog is off");
     }
+    if call.is("validate") {
+        return Ok(0);
+    }
 
     let (log, dispatch) = Log::new(settings.log_level, Format::Serf);
     if let Some(facility) = &settings.syslog_facility {

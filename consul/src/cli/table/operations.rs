@@ -154,6 +154,7 @@ pub(super) static COMMANDS: [Command; 20] = [
                 "A JSON or HCL file with a snapshot_agent block; may be given many times",
             ),
             Flag("config-dir", List, "A directory of such files; may be given many times"),
+            Flag("validate", Switch, "Checks the flags and files, and exits"),
             Flag(
                 "interval",
                 Duration,

@@ -32,6 +32,21 @@ fn a_session_without_checks_outlives_its_node_and_the_log_says_why_others_end() 
     assert_eq!(server.get("/v1/session/list")[0]["ID"], free);
 }
 
+#[test]
+fn a_restart_by_sigquit_is_no_leave_and_keeps_the_sessions_of_the_node() {
+    let mut cluster = Cluster::prepared(1, 1);
+    cluster.agents.iter_mut().for_each(|agent| agent.config["leave_on_terminate"] = json!(true));
+    cluster.start();
+    cluster.settled();
+    let session = cluster.agents[1].put("/v1/session/create", &json!({"NodeChecks": []})).json();
+    for at in [1, 0] {
+        assert_eq!(cluster.agents[at].stop(Signal::SIGQUIT).code(), Some(1));
+        cluster.agents[at].start();
+        cluster.settled();
+        assert_eq!(cluster.agents[0].get("/v1/session/list")[0]["ID"], session["ID"]);
+    }
+}
+
 /// Starts `consul lock` with a job that creates the directory `inside`. The job runs until the directory is removed or it
 /// gets SIGTERM.
 fn lock(agent: &Agent, inside: &std::path::Path) -> Process {

@@ -83,3 +83,26 @@ fn an_upgraded_host_keeps_its_key_and_data_dir_and_names_what_they_override() {
         "{text}"
     );
 }
+
+/// The package does this before it restarts an agent.
+#[test]
+fn the_flags_and_files_of_a_running_agent_are_validated_without_a_start() {
+    let mut agent = host(true);
+    agent.start_with("-config-dir=etc").ready();
+    let validate =
+        |words: &[&str]| command(&agent, &[words, &["-config-dir=etc", "-validate"]].concat());
+    assert_eq!(validate(&["agent"]).0, Some(0), "the lock and the ports are left alone");
+    write(&agent, "backups.json", &json!({"snapshot_agent": {"local_storage": {"path": "new"}}}));
+    assert_eq!(validate(&["snapshot", "agent"]), (Some(0), String::new()));
+    assert!(!agent.dir.path().join("new").exists());
+    for (content, words, reason) in [
+        (json!({"no_such_key": 1}), &["agent"][..], "no_such_key"),
+        (json!({"check": {"name": "a", "args": ["true"], "interval": "1s"}}), &["agent"], "cript"),
+        (json!({"tls": {"defaults": {"ca_file": "lost.pem"}}}), &["agent"], "lost.pem"),
+        (json!({"snapshot_agent": {"no_such_key": 1}}), &["snapshot", "agent"], "no_such_key"),
+    ] {
+        write(&agent, "wrong.json", &content);
+        let (code, text) = validate(words);
+        assert!(code == Some(1) && text.contains(reason), "{content}: {text}");
+    }
+}

@@ -63,17 +63,18 @@ pub fn named(name: &str) -> Option<Signal> {
     name.parse().ok()
 }
 
-/// Unblocks all signals, and catches those that a program in Go catches.
+/// Unblocks all signals, and catches those that a program in Go catches. The signals in `handled` do not count as fatal.
 ///
 /// # Errors
 /// A handler cannot be installed.
-pub fn listen_early() -> io::Result<Early> {
+pub fn listen_early(handled: &[Signal]) -> io::Result<Early> {
     // The parent may have blocked some, and scripts would inherit that.
     SigSet::empty().thread_set_mask()?;
     for number in HARMLESS.iter().map(|&signal| signal as i32).chain(REAL_TIME) {
         // Only Linux has all of them, and emulators such as Valgrind keep some for themselves.
         drop(unix::signal(SignalKind::from_raw(number)));
     }
-    let fatal = FATAL.iter().map(|&(signal, text)| Ok((listen(signal)?, text)));
+    let fatal = FATAL.iter().filter(|(signal, _)| !handled.contains(signal));
+    let fatal = fatal.map(|&(signal, text)| Ok((listen(signal)?, text)));
     Ok(Early { dump: listen(Signal::SIGUSR1)?, fatal: fatal.collect::<io::Result<_>>()? })
 }

@@ -119,6 +119,6 @@ pub fn named(name: &str) -> Option<Signal> {
 ///
 /// # Errors
 /// None.
-pub fn listen_early() -> io::Result<Early> {
+pub fn listen_early(_: &[Signal]) -> io::Result<Early> {
     Ok(Early { dump: Listener(Vec::new()), fatal: Vec::new() })
 }

@@ -29,6 +29,12 @@ fn units_run_only_programs_that_come_with_the_packages() {
 }
 
 #[test]
+fn no_unit_has_a_private_tmp() {
+    let is_private = |line: &str| line.starts_with("PrivateTmp") || line.starts_with("DynamicUser");
+    assert_none("each restart would delete data in /var/tmp", wrong_lines(".service", is_private));
+}
+
+#[test]
 fn images_for_kubernetes_have_a_tag() {
     let is_untagged = |line: &str| {
         line.strip_prefix("image: ")
