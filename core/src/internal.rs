@@ -15,6 +15,7 @@ pub use crate::node::old_events::{has_resumed_events, knows_age};
 use crate::pool::Pool;
 pub use crate::serf::events::admit::{Admission, Membership, Offer, admit};
 pub use crate::serf::events::known::Known;
+pub use crate::serf::events::losses::{Losses, Receipt};
 pub use crate::snapshot::past::{Past, write_claim};
 pub use crate::sweeps::{Sweeps, forget_old_names};
 use crate::swim::{Baseline, WarmView};

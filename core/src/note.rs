@@ -187,9 +187,9 @@ pub enum Note {
     },
     /// Enough members have returned, left or been replaced.
     MassFailureEnded,
-    /// This node is back in its cluster, and the peer's buffer lacks user events that it has missed.
+    /// A merge has shown that this node has missed user events, and can no longer get them.
     EventsLost {
-        /// The number of their Lamport times.
+        /// The number of events that are newly known to be lost. More may be.
         count: u64,
     },
     /// A user event does not run, because it seems to be from before this node's time. A join with replay runs it.

@@ -31,6 +31,14 @@ impl Tags {
         self.0.remove(name).is_some()
     }
 
+    /// Sets `name` to `value`, or removes it if there is no value.
+    pub fn set(&mut self, name: &str, value: Option<&str>) {
+        match value {
+            Some(value) => self.insert(name, value),
+            None => _ = self.remove(name),
+        }
+    }
+
     /// The value of `name`.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {

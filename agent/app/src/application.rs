@@ -151,12 +151,42 @@ impl<'a> Context<'a> {
     ) -> Result<(), Error> {
         let mut tags = Tags::from_iter(tags);
         self.runtime.limits().tags(&mut tags)?;
+        self.runtime.pending_tags = Some(tags.clone());
         self.runtime.effects.push(Effect::Command(Command::SetTags(tags)));
+        Ok(())
+    }
+
+    /// Sets one tag of this member, until it stops, and keeps the others.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`] if all tags together would exceed 512 bytes.
+    pub fn set_tag(&mut self, name: impl AsRef<str>, value: impl AsRef<str>) -> Result<(), Error> {
+        self.change_tag(name.as_ref(), Some(value.as_ref()))
+    }
+
+    /// Removes one tag of this member, if it has that tag, and keeps the others.
+    pub fn remove_tag(&mut self, name: impl AsRef<str>) {
+        // Fewer tags are never too large.
+        _ = self.change_tag(name.as_ref(), None);
+    }
+
+    fn change_tag(&mut self, name: &str, value: Option<&str>) -> Result<(), Error> {
+        if self.runtime.limits().is_reserved_tag(name) {
+            return Ok(());
+        }
+        let current = || self.member(self.name()).map(|own| own.tags().collect());
+        let mut all = self.runtime.pending_tags.clone().or_else(current).unwrap_or_default();
+        all.set(name, value);
+        self.runtime.limits().tags(&mut all)?;
+        self.runtime.pending_tags = Some(all.clone());
+        let value = value.map(String::from);
+        self.runtime.effects.push(Effect::Tag { name: name.into(), value, all });
         Ok(())
     }
 
     /// Sends an [`Event::User`] to all members, including this one. Equal events that two members send at once can count as one.
     /// Beyond a burst of 512, events wait for gossip, which carries a few dozen per second, and other actions overtake them.
+    /// A member that misses more than the last 512 gets [`Event::BroadcastsLost`] in place of the older ones.
     ///
     /// # Errors
     /// [`Error::TooLarge`] if name and payload exceed 472 bytes, or [`Error::Busy`] while 4,096 wait.

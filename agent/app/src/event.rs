@@ -60,6 +60,16 @@ pub enum Event {
     /// A member with `Builder::announce_restarts` has a new process, whether or not its absence was noticed. This follows its
     /// `Joined` or `Updated`. While old gossip goes round, it can repeat.
     Restarted(Member),
+    /// This member has missed broadcasts, and can no longer get them. Members keep only the last 512, so that happens when it was
+    /// cut off, paused or down while more were sent. The other side of a partition gets this event too if it has lost any.
+    ///
+    /// Drop or fetch again whatever you derive from broadcasts, as after [`Event::Lagged`]. One partition can cause several of
+    /// these events.
+    #[non_exhaustive]
+    BroadcastsLost {
+        /// How many broadcasts are newly known to be lost. It is at least 1, and more may be lost.
+        count: u64,
+    },
 }
 
 /// A query that this member has received.
@@ -118,6 +128,12 @@ impl Event {
     #[must_use]
     pub fn of_message(Message { from, payload }: Message) -> Self {
         Self::Message { from, payload }
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_loss(count: u64) -> Self {
+        Self::BroadcastsLost { count }
     }
 
     /// Emits what an event of the core means to an application, except responses.

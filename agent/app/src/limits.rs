@@ -110,6 +110,12 @@ impl Limits<'_> {
         Ok(fits_datagram(self.config, self.name, to, payload.len()))
     }
 
+    /// Whether this is the tag that tells restarts, which no call changes.
+    #[must_use]
+    pub fn is_reserved_tag(self, name: &str) -> bool {
+        self.boot.is_some() && name == boots::TAG
+    }
+
     /// Adds the tag that tells restarts, and returns all encoded.
     pub fn tags(self, tags: &mut Tags) -> Result<Vec<u8>, Error> {
         if let Some(boot) = self.boot {

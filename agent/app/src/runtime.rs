@@ -8,6 +8,7 @@ use bytes::Bytes;
 use uwasa_core::command::{Command, QueryParams};
 use uwasa_core::config::Config;
 use uwasa_core::rng::Rng;
+use uwasa_core::tags::Tags;
 
 use crate::budget::Budget;
 use crate::limits::Limits;
@@ -30,6 +31,12 @@ pub enum Effect {
     Command(Command),
     /// Its completion is reported with [`Runtime::on_broadcast_sent`].
     Broadcast(Command),
+    /// One tag is set or removed. `all` are the resulting tags, unless a `Node` changes others meanwhile.
+    Tag {
+        name: String,
+        value: Option<String>,
+        all: Tags,
+    },
     Query(u64, QueryParams),
     Message {
         to: String,
@@ -55,6 +62,8 @@ pub struct Runtime {
     pub(crate) stored: Option<Vec<u8>>,
     pub(crate) is_dirty: bool,
     pub(crate) effects: Vec<Effect>,
+    /// The tags after the effects that have not been applied yet, if those change any.
+    pub(crate) pending_tags: Option<Tags>,
     pub(crate) queries: u64,
     /// Those that wait for gossip.
     pub(crate) broadcasts: usize,
@@ -76,6 +85,7 @@ impl Runtime {
             stored,
             is_dirty,
             effects,
+            pending_tags: None,
             queries,
             broadcasts: 0,
             budget: Budget::default(),
@@ -95,6 +105,11 @@ impl Runtime {
         }
         self.timers.extend(at.map(|at| (id, at)));
         self.by_deadline.extend(at.map(|at| (at, id)));
+    }
+
+    /// The view shows the result of all effects that were taken.
+    pub fn on_effects_applied(&mut self) {
+        self.pending_tags = None;
     }
 
     pub fn on_broadcast_sent(&mut self) {

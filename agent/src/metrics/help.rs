@@ -73,7 +73,7 @@ const KNOWN: &[(&str, &str)] = &[
     ("telemetry.dropped", "Values that did not reach statsd or statsite"),
     ("telemetry.prometheus.refused", "Prometheus connections evicted for new ones"),
     ("uwasa.datagrams", "Packets received"),
-    ("uwasa.events.missed", "Missed user events that the peer no longer had at a rejoin"),
+    ("uwasa.events.missed", "User events that this agent has missed and can no longer fetch"),
     (
         "uwasa.messages.delayed",
         "Times that the messages of an embedded member had to be sent again",

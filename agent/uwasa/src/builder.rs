@@ -137,13 +137,15 @@ impl Builder {
 
     /// Changes a gossip setting of the profile, by its name in the `[config]` of a scenario: `setting("probe_interval", "500ms")`.
     /// Sizes are plain numbers, and `cidrs_allowed` is separated by commas.
+    ///
+    /// `setting("label", "shop")` keeps clusters apart: a member ignores all traffic that has another label or none.
     pub fn setting(mut self, name: impl Into<String>, value: impl ToString) -> Self {
         self.settings.push((name.into(), value.to_string()));
         self
     }
 
     /// Gives each process a random tag `_boot`, from which the others get an [`Event::Restarted`](crate::Event::Restarted). It
-    /// takes 23 of the 512 bytes, and `set_tags` keeps it.
+    /// takes 23 of the 512 bytes, and no change of the tags affects it.
     pub fn announce_restarts(self) -> Self {
         Self { announces_restarts: true, ..self }
     }

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::SystemTime;
 
+use tokio::sync::watch;
 use tokio::task::coop;
 use uwasa_app::boots::Boots;
 use uwasa_app::runtime::View;
@@ -18,7 +19,11 @@ use crate::reader::Reader;
 
 /// One lock covers members and queues, so that a new queue continues exactly where its list of members ends.
 #[derive(Debug, Default)]
-pub(crate) struct Hub(Mutex<State>);
+pub(crate) struct Hub {
+    state: Mutex<State>,
+    /// It notifies the watches of each change of a member, and holds whether the member has stopped.
+    pub(crate) changes: watch::Sender<bool>,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -57,12 +62,13 @@ impl State {
 
 impl Hub {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn publish(&self, event: Event) {
         let mut state = self.lock();
         state.observe(&event);
+        let is_member_change = event.is_member_change();
         let (restarted, mut missed) = (state.boots.observe(&event), Vec::new());
         for event in [event].into_iter().chain(restarted) {
             // The last reader gets the original, so that a message to a single reader is not copied.
@@ -75,6 +81,9 @@ impl Hub {
         let wakers = state.take_wakers();
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
+        if is_member_change {
+            self.changes.send_replace(false);
+        }
         for (from, count) in missed {
             metrics::counter!("uwasa.messages.missed").increment(1);
             if count.is_power_of_two() {
@@ -128,6 +137,10 @@ impl Listener for Publisher {
         self.0.publish(Event::of_message(message));
     }
 
+    fn on_events_lost(&mut self, count: u64) {
+        self.0.publish(Event::of_loss(count));
+    }
+
     fn backlog(&self) -> u64 {
         let state = self.0.lock();
         let are_all_behind = state.readers.values().all(Reader::is_behind);
@@ -142,6 +155,7 @@ impl Drop for Publisher {
         let wakers = state.take_wakers();
         drop(state);
         wakers.into_iter().for_each(Waker::wake);
+        self.0.changes.send_replace(true);
     }
 }
 

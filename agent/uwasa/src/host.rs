@@ -11,8 +11,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 use uwasa_app::runtime::{Effect, Runtime};
 use uwasa_app::{Application, Context, Error, Event};
-use uwasa_core::command::{OpError, Reply};
-use uwasa_driver::driver::Handle;
+use uwasa_core::command::{Command, OpError, Reply};
+use uwasa_driver::driver::{Handle, Request};
 
 use crate::events::{Events, Hub};
 use crate::{node, state};
@@ -192,7 +192,18 @@ impl Host {
         {
             match effect {
                 Effect::Store(bytes) => state::write(self.state_file.clone(), bytes).await?,
+                Effect::Command(command @ Command::SetTags(_)) => {
+                    self.driver.submit(command).await;
+                    // By its answer, the driver has published the tags, from which the next change starts.
+                    self.driver.ask(Request::Local).await;
+                }
                 Effect::Command(command) => _ = self.driver.submit(command).await,
+                Effect::Tag { name, value, .. } => {
+                    let result = self.driver.change_tag(name.clone(), value).await;
+                    if let Err(error @ OpError::TagsTooLarge { .. }) = result {
+                        tracing::warn!(target: "uwasa", "The tag {name:?} was not set, because another task has changed the tags meanwhile: {error}");
+                    }
+                }
                 Effect::Broadcast(command) => {
                     self.broadcasts.push_back(self.driver.begin(command).await)
                 }
@@ -210,6 +221,7 @@ impl Host {
                 }
             }
         }
+        self.runtime.on_effects_applied();
         self.answers.drain(..).for_each(|answer| answer());
         Ok(())
     }

@@ -39,6 +39,7 @@ mod reader;
 mod seeds;
 mod settings;
 mod state;
+mod watch;
 
 pub use app::App;
 pub use builder::{Builder, Profile};
@@ -46,3 +47,4 @@ pub use events::Events;
 pub use node::{Node, Responses};
 #[doc(inline)]
 pub use uwasa_app::{Application, Context, Error, Event, Member, Query, Request, Response, Status};
+pub use watch::MemberWatch;

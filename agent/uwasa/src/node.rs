@@ -19,6 +19,7 @@ use uwasa_driver::task;
 
 use crate::events::{Events, Hub};
 use crate::seeds::Seeds;
+use crate::watch::MemberWatch;
 
 /// Before it copies a message of this length into a queue that holds so much, `send` lets other tasks run. Tokio would let a loop
 /// copy 128 messages first, which keeps the driver from its socket and takes fresh memory for all of them.
@@ -101,6 +102,12 @@ impl Node {
         self.hub.member(name)
     }
 
+    /// Follows the live members and their tags. Unlike [`Events`], it always yields the whole current list.
+    #[must_use]
+    pub fn watch_members(&self) -> MemberWatch {
+        MemberWatch::new(&self.hub)
+    }
+
     /// Another reader of the events, from now on.
     #[must_use]
     pub fn subscribe(&self) -> Events {
@@ -144,6 +151,7 @@ impl Node {
     }
 
     /// Replaces all tags of this member. It returns when they are in effect here.
+    /// To change one tag while other tasks change others, use [`set_tag`](Self::set_tag).
     ///
     /// # Errors
     /// [`Error::TooLarge`] above 512 bytes.
@@ -159,8 +167,37 @@ impl Node {
         own.filter(|it| it.status == Some(MemberStatus::Alive)).map(drop).ok_or(Error::Stopped)
     }
 
+    /// Sets one tag of this member, and keeps the others. The change is atomic, so tasks that set different tags at once lose none.
+    /// It returns when the tag is in effect here.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`] if all tags together would exceed 512 bytes, or [`Error::Stopped`].
+    pub async fn set_tag(
+        &self,
+        name: impl AsRef<str>,
+        value: impl AsRef<str>,
+    ) -> Result<(), Error> {
+        self.change_tag(name.as_ref().into(), Some(value.as_ref().into())).await
+    }
+
+    /// Removes one tag of this member, if it has that tag. The change is atomic, like that of [`set_tag`](Self::set_tag).
+    ///
+    /// # Errors
+    /// [`Error::Stopped`].
+    pub async fn remove_tag(&self, name: impl AsRef<str>) -> Result<(), Error> {
+        self.change_tag(name.as_ref().into(), None).await
+    }
+
+    async fn change_tag(&self, name: String, value: Option<String>) -> Result<(), Error> {
+        if self.limits().is_reserved_tag(&name) {
+            return Ok(());
+        }
+        self.driver.change_tag(name, value).await.map_err(refusal)
+    }
+
     /// Sends an [`Event::User`](crate::Event::User) to all members, including this one. Beyond a burst of 512, it waits for gossip.
-    /// Until another member has joined, it may reach only this one.
+    /// Until another member has joined, it may reach only this one. A member that misses more than the last 512 gets
+    /// [`Event::BroadcastsLost`](crate::Event::BroadcastsLost) in place of the older ones.
     ///
     /// # Errors
     /// [`Error::TooLarge`] if name and payload exceed 472 bytes.
@@ -323,6 +360,9 @@ fn refusal(error: OpError) -> Error {
         OpError::NotAlive | OpError::ShutDown => Error::Stopped,
         OpError::AlreadyAnswered | OpError::QueryOver => Error::QueryClosed,
         OpError::QueriesFull { limit } => Error::TooManyQueries(limit),
+        OpError::TagsTooLarge { size, limit } => {
+            Error::TooLarge { what: "encoded tags", size, limit }
+        }
         other => Error::Invalid { field: "request", reason: other.to_string() },
     }
 }

@@ -402,3 +402,80 @@ async fn a_datagram_is_sent_before_the_runtime_has_seen_that_the_socket_is_writa
     node.respond(&query, "0.3").await.unwrap();
     assert_eq!(responses.next().await.expect("the response arrives").payload, b"0.3");
 }
+
+fn own_tags(node: &Node) -> Vec<String> {
+    let own = node.member(node.name()).expect("it lists itself");
+    own.tags().map(|(name, _)| name.to_owned()).collect()
+}
+
+#[tokio::test]
+async fn tasks_and_callbacks_that_each_set_a_tag_lose_none() {
+    struct Idle;
+    impl Application for Idle {}
+    let one = builder("one").tag("old", "1").announce_restarts();
+    let app = one.start_with(Idle).await.unwrap();
+    let node = app.node();
+    let call = app.call(|_, cx| {
+        cx.remove_tag("_boot");
+        cx.set_tag("c", "1").and_then(|()| cx.set_tag("d", "1"))
+    });
+    let results = tokio::join!(call, node.set_tag("a", "1"), node.set_tag("b", "1"));
+    assert!(matches!(results, (Ok(Ok(())), Ok(()), Ok(()))), "{results:?}");
+    for name in ["old", "_boot", "unknown"] {
+        node.remove_tag(name).await.unwrap();
+    }
+    assert_eq!(own_tags(node), ["_boot", "a", "b", "c", "d"]);
+
+    // Each value fits alone, but not beside the other.
+    node.set_tag("a", "x".repeat(300)).await.unwrap();
+    assert!(matches!(node.set_tag("e", "x".repeat(300)).await, Err(Error::TooLarge { .. })));
+    let refused = app.call(|_, cx| cx.set_tag("e", "x".repeat(300))).await.unwrap();
+    assert!(matches!(refused, Err(Error::TooLarge { .. })));
+    assert_eq!(own_tags(node), ["_boot", "a", "b", "c", "d"]);
+    node.stop().await;
+    assert!(matches!(node.set_tag("a", "2").await, Err(Error::Stopped)));
+}
+
+#[tokio::test]
+async fn a_watch_yields_the_latest_live_members_until_the_member_stops() {
+    let [(one, mut events), (two, _)] = pair().await;
+    let mut watch = one.watch_members();
+    assert_eq!(watch.next().await.unwrap(), one.members());
+    timeout(Duration::ZERO, watch.next()).await.unwrap_err();
+    one.set_tag("v", "2").await.unwrap();
+    one.set_tag("v", "3").await.unwrap();
+    assert_eq!(watch.next().await.unwrap()[0].tag("v"), Some("3"));
+    let waiting = tokio::spawn(async move { (watch.next().await, watch) });
+    tokio::spawn(async move { two.leave().await });
+    find(&mut events, |it| matches!(it, Event::Left(_))).await;
+    let (live, mut watch) = timeout(LONG, waiting).await.unwrap().unwrap();
+    assert_eq!(live.unwrap(), [one.member("one").unwrap()]);
+    let (last, ()) = tokio::join!(watch.next(), one.stop());
+    assert_eq!((last, watch.next().await), (None, None));
+}
+
+#[tokio::test]
+async fn a_member_that_was_down_for_more_broadcasts_than_the_buffer_holds_is_told() {
+    let directory = tempfile::tempdir().unwrap();
+    let small = |name| builder(name).setting("event_buffer", 4);
+    let (one, _) = start(small("one")).await;
+    let second = small("two").snapshot(directory.path().join("snapshot"));
+    let (two, _) = start(second.clone()).await;
+    two.join([one.addr()]).await.unwrap();
+    two.leave().await;
+    for number in 0..7 {
+        one.broadcast("e", [number]).await.unwrap();
+    }
+    let (_two, mut events) = start(second).await;
+    find(&mut events, |it| matches!(it, Event::User { payload, .. } if *payload == [6])).await;
+    find(&mut events, |it| matches!(it, Event::BroadcastsLost { count: 3, .. })).await;
+}
+
+#[tokio::test]
+async fn a_label_keeps_clusters_apart() {
+    let (shop, _) = start(builder("one").setting("label", "shop")).await;
+    let (mail, _) = start(builder("two").setting("label", "mail")).await;
+    let (peer, _) = start(builder("three").setting("label", "shop")).await;
+    mail.join([shop.addr()]).await.unwrap_err();
+    assert_eq!(peer.join([shop.addr()]).await.unwrap(), 1);
+}

@@ -61,6 +61,27 @@ pub struct UserEventMessage<'a> {
     pub age: Option<u64>,
 }
 
+/// What tells a user event from all others, in a few bytes. Serf has no such value.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct EventMark {
+    /// The event's Lamport time.
+    pub ltime: u64,
+    /// The CRC-32 of the length of the event's name, the name and the payload.
+    pub digest: u32,
+}
+
+impl EventMark {
+    /// The mark of an event.
+    #[must_use]
+    pub fn of(ltime: u64, name: &str, payload: &[u8]) -> Self {
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(&(name.len() as u64).to_be_bytes());
+        hasher.update(name.as_bytes());
+        hasher.update(payload);
+        Self { ltime, digest: hasher.finalize() }
+    }
+}
+
 /// Scalar part of the push/pull user state (type 2): the three clocks, each the *next* value to be used.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct StateClocks {

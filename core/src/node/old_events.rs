@@ -51,14 +51,9 @@ impl Node {
         past.known.shared_since(common.into_iter(), state, pool, past.moment(self.now))
     }
 
-    /// Whether this node returns to the peer's cluster after a restart from its snapshot, or after a partition.
-    pub(super) fn is_back(&self, join: bool, state: &State<'_>, pool: &Pool) -> bool {
-        let is_resumed = has_resumed_events(self);
-        let was_away =
-            |name| is_resumed || pool.find(name).is_some_and(|it| self.serf.has_lost(it));
-        (join || self.serf.catch_up.is_new)
-            && (is_resumed || self.serf.absent_len() > 0)
-            && self.common_members(state, pool).into_iter().any(was_away)
+    /// Whether this node returns to the peer's cluster after a restart from its snapshot.
+    pub(super) fn is_back(&self, state: &State<'_>, pool: &Pool) -> bool {
+        self.serf.catch_up.is_new && !self.common_members(state, pool).is_empty()
     }
 
     /// Whether a merge may look at members on which this node and the peer agree. An abridged state omits those otherwise.

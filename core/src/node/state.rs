@@ -230,7 +230,7 @@ impl Node {
             (join || self.serf.is_newcomer()) && self.joins.ignores_old_events();
         let shared_since =
             serf_skips_events.then(|| self.shared_since(&state, turn.pool)).flatten();
-        let is_back = self.is_back(join, &state, turn.pool);
+        let is_back = self.is_back(&state, turn.pool);
         // Joins and departures of this exchange come before what the Serf state says about them.
         self.carry_out(turn);
         if join {

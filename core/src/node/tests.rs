@@ -6,6 +6,7 @@ mod flight;
 mod history;
 mod hostile;
 mod joins;
+mod losses;
 mod mass_failure;
 mod members;
 mod messages;
@@ -74,6 +75,8 @@ struct Wire {
     done: Vec<(usize, OpId, Result<Reply, OpError>)>,
     traces: Vec<(usize, Trace)>,
     notes: Vec<Note>,
+    /// The node and the count of each report of lost events.
+    losses: Vec<(usize, u64)>,
     /// The receiver, the sender and the length of each application message.
     messages: Vec<(usize, String, usize)>,
     /// Events and answers in the order they came out.
@@ -130,6 +133,7 @@ impl Wire {
             done: Vec::new(),
             traces: Vec::new(),
             notes: Vec::new(),
+            losses: Vec::new(),
             messages: Vec::new(),
             order: Vec::new(),
             datagrams: 0,
@@ -203,7 +207,12 @@ impl Wire {
 
     fn drain(&mut self, from: usize) {
         let mut out = core::mem::take(&mut self.out);
-        self.notes.extend(core::iter::from_fn(|| out.take_note()));
+        while let Some(note) = out.take_note() {
+            if let Note::EventsLost { count } = note {
+                self.losses.push((from, count));
+            }
+            self.notes.push(note);
+        }
         let messages = core::iter::from_fn(|| out.take_message());
         self.messages.extend(messages.map(|it| (from, it.from, it.payload.len())));
         while let Some(output) = out.pop() {

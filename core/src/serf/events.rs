@@ -5,6 +5,7 @@
 pub(crate) mod admit;
 pub(crate) mod catch_up;
 pub(crate) mod known;
+pub(crate) mod losses;
 pub(crate) mod newcomer;
 
 use core::ops::Range;
@@ -103,6 +104,11 @@ impl UserEvents {
         self.clock.time()
     }
 
+    /// The Lamport times that the buffer has room for.
+    pub(crate) fn window(&self) -> Range<u64> {
+        self.time().saturating_sub(self.slots.into())..self.time()
+    }
+
     /// Events before this time are not wanted.
     pub(crate) fn ltime_min(&self) -> u64 {
         self.ltime_min
@@ -187,8 +193,7 @@ impl UserEvents {
             stats.drop(DropReason::LamportTime);
             return None;
         }
-        let oldest = self.clock.time().saturating_sub(u64::from(self.slots));
-        if message.ltime < self.ltime_min || message.ltime < oldest {
+        if message.ltime < self.ltime_min || message.ltime < self.window().start {
             stats.drop(DropReason::EventTooOld);
             return None;
         }
@@ -198,7 +203,7 @@ impl UserEvents {
             stats.drop(DropReason::Invalid);
             return None;
         }
-        if self.slot(message.ltime).and_then(|slot| slot.position(message)).is_some() {
+        if self.is_buffered(message) {
             bump(&mut stats.event_duplicates);
             return None;
         }
@@ -236,7 +241,8 @@ impl UserEvents {
 
     /// The withheld events that can still be compared with others, in order. They are not withheld any more.
     fn take_withheld(&mut self) -> Vec<UserEvent> {
-        let (oldest, mut events) = (self.time().saturating_sub(self.slots.into()), Vec::new());
+        let oldest = self.window().start;
+        let mut events = Vec::new();
         for slot in self.ring.iter_mut().flatten().filter(|it| it.ltime >= oldest) {
             for ((name, payload), stamp) in slot.events.iter().zip(&mut slot.stamps) {
                 stamp.is_skipped = false;
@@ -250,10 +256,8 @@ impl UserEvents {
         events
     }
 
-    /// How many of these Lamport times have no event in the buffer.
-    fn missing(&self, ltimes: &Range<u64>) -> u64 {
-        let found = self.ring.iter().flatten().filter(|slot| ltimes.contains(&slot.ltime));
-        ltimes.end.saturating_sub(ltimes.start) - found.count() as u64
+    fn is_buffered(&self, event: &UserEventMessage<'_>) -> bool {
+        self.slot(event.ltime).is_some_and(|slot| slot.position(event).is_some())
     }
 
     fn slot(&self, ltime: u64) -> Option<&Slot> {
@@ -266,7 +270,7 @@ impl UserEvents {
         if self.ring_bytes + bytes <= RING_BYTES_MAX {
             return;
         }
-        let oldest = self.clock.time().saturating_sub(u64::from(self.slots));
+        let oldest = self.window().start;
         for place in &mut self.ring {
             let gone = place.take_if(|slot| slot.ltime < oldest && slot.ltime != ltime);
             self.ring_bytes -= gone.map_or(0, |slot| slot.bytes());

@@ -208,7 +208,7 @@ impl Serf {
         cx: &mut SwimCx<'_>,
     ) {
         let offer = Offer { ltime: event.ltime, sent, is_in_cluster_state: false };
-        if let Some(event) = self.take_offer(event, offer, assumed, cx) {
+        if let Some(event) = self.take_offer(event, offer, assumed, EventPath::Gossip, cx) {
             let mut message = Bytes::copy_from_slice(message);
             if cx.config.is_mutant(Mutant::EventForwardedChanged) {
                 message = renamed(&event);

@@ -164,6 +164,7 @@ impl Serf {
             {
                 self.track(ticket, cx.config);
             }
+            self.record_own_event(&event, cx.config);
             self.deliver_user(event, EventPath::Local, cx);
             Reply::EventSent { ltime }
         });

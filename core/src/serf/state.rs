@@ -28,7 +28,7 @@ pub(crate) struct Origin {
     pub(crate) serf_skips_events: bool,
     /// In such a join: since when it has been in one cluster with this node, if it is.
     pub(crate) shared_since: Option<Moment>,
-    /// This node returns to its cluster, and reports the missed events that it does not have.
+    /// It is the first peer of this node, which has resumed, and it belongs to the snapshot's cluster.
     pub(crate) is_back: bool,
 }
 
@@ -61,7 +61,8 @@ impl Serf {
     ) -> StateEncoder<'o> {
         let (slots, now) = (self.events.slots(), self.catch_up.moment(now));
         let known = if join { self.catch_up.known.ages(pool, now) } else { Vec::new() };
-        let mut encoder = StateEncoder::start(out, &known, self.events.time(), slots.len());
+        let marks = self.catch_up.losses.announced(&self.events.window());
+        let mut encoder = StateEncoder::start(out, &known, &marks, self.events.time(), slots.len());
         for slot in slots {
             let Some(slot) = slot.filter(|it| it.offered().next().is_some()) else {
                 encoder.empty_slot();
@@ -92,7 +93,6 @@ impl Serf {
         cx: &mut SwimCx<'_>,
     ) {
         let clocks = state.clocks;
-        let missed = self.first_missed_event()..clocks.event;
         let sane_events = self.events.witness_next(clocks.event);
         // Intents and events carry times of their own, which are looked at one by one.
         let sane = sane_events
@@ -131,7 +131,7 @@ impl Serf {
         if is_peer {
             self.queries.on_peer_state(clocks.query);
             if cx.config.rules().catch_up_events {
-                self.end_catch_up(origin.is_back.then_some(missed), cx);
+                self.end_catch_up(state, origin.is_back, cx);
             }
         }
     }
@@ -147,7 +147,7 @@ impl Serf {
             // Whether it may be coalesced is not carried, and it is not gossiped again.
             let message = UserEventMessage { ltime, name, payload, coalesce: false, age };
             let offer = Offer { ltime, sent: self.sent_at(age, cx), is_in_cluster_state };
-            news.extend(self.take_offer(&message, offer, None, cx));
+            news.extend(self.take_offer(&message, offer, None, EventPath::PushPull, cx));
         }
         if cx.config.rules().ordered_events {
             news.order_by_key(|event| event.ltime);

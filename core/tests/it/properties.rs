@@ -370,7 +370,7 @@ proptest! {
     ) {
         let mut out = Vec::new();
         let known = Vec::from_iter(known.iter().map(|(name, age)| (name.as_str(), *age)));
-        let mut encoder = serf::StateEncoder::start(&mut out, &known, clocks[0], slots.len());
+        let mut encoder = serf::StateEncoder::start(&mut out, &known, &[], clocks[0], slots.len());
         for slot in &slots {
             match slot {
                 None => encoder.empty_slot(),

@@ -197,11 +197,10 @@ impl<A: Application> Hosts<A> {
             host.steps.1 < STEPS_MAX,
             "the application keeps calling itself, by events or timers, while no time passes"
         );
-        let timer = host
-            .process
-            .as_mut()
-            .and_then(|(runtime, start)| runtime.take_due_timer(local - *start));
-        host.inbox.extend(timer.map(Input::Timer));
+        if let Some((runtime, start)) = &mut host.process {
+            runtime.on_effects_applied();
+            host.inbox.extend(runtime.take_due_timer(local - *start).map(Input::Timer));
+        }
         while let Some(input) = self.hosts[index as usize].inbox.pop_front() {
             self.log(now, index, || input.line());
             for effect in self.call(index, input, context) {
@@ -212,6 +211,7 @@ impl<A: Application> Hosts<A> {
                         Effect::Command(command) | Effect::Broadcast(command) => {
                             Action::Command(command, None)
                         }
+                        Effect::Tag { all, .. } => Action::Command(Command::SetTags(all), None),
                         Effect::Query(id, params) => {
                             Action::Command(Command::Query(params), Some(id))
                         }
@@ -343,6 +343,7 @@ impl<A: Application> Guest for Hosts<A> {
                 |it| self.profiles.member(pool.profile(it.profile), pool),
                 push,
             ),
+            Notice::EventsLost(count) => push(Event::of_loss(count)),
             Notice::Message(message) => {
                 self.arrivals.on_arrived(&message.from, index, &message.payload, now);
                 push(Event::of_message(message));

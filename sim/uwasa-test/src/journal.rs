@@ -144,6 +144,7 @@ pub(crate) fn of_event(event: &Event) -> Line {
             ("response", format!("{id} from {} {}", it.from, bytes(&it.payload)))
         }
         Event::QueryEnded(id) => ("response", format!("{id} has ended")),
+        Event::BroadcastsLost { count, .. } => ("lost", format!("at least {count} broadcasts")),
         other => ("member", format!("{other:?}")),
     }
 }
@@ -152,6 +153,7 @@ pub(crate) fn of_effect(effect: &Effect) -> Line {
     match effect {
         Effect::Store(all) => ("store", bytes(all)),
         Effect::Message { to, payload } => ("send", format!("to {to} {}", bytes(payload))),
+        Effect::Tag { name, value, .. } => ("tag", format!("{name:?} {value:?}")),
         Effect::Query(id, it) => ("ask", format!("{id} {:?} {}", it.name, bytes(&it.payload))),
         Effect::Broadcast(Command::UserEvent { name, payload, .. }) => {
             ("broadcast", format!("{name:?} {}", bytes(payload)))

@@ -352,3 +352,28 @@ fn a_stranger_runs_no_application() {
     });
     ends_with(simulation, |_| ());
 }
+
+#[test]
+fn changes_of_single_tags_add_up_within_a_callback_and_across_callbacks() {
+    struct Tagger;
+    impl Application for Tagger {
+        fn on_start(&mut self, cx: &mut Context<'_>) {
+            cx.set_tag("a", "1").expect("short");
+            cx.set_tag("b", "1").expect("short");
+            cx.set_timer(0, SECOND);
+        }
+
+        fn on_timer(&mut self, timer: u64, cx: &mut Context<'_>) {
+            if timer == 0 {
+                cx.remove_tag("a");
+                cx.set_tag("c", "x".repeat(300)).expect("it fits");
+                cx.set_tag("d", "x".repeat(300)).expect_err("it does not fit beside c");
+                return cx.set_timer(1, 40 * SECOND);
+            }
+            for member in cx.members() {
+                assert_eq!(Vec::from_iter(member.tags().map(|it| it.0)), ["_boot", "b", "c"]);
+            }
+        }
+    }
+    Simulation::new(scenario(""), |_| Tagger).announce_restarts().run().unwrap().assert_passed();
+}

@@ -9,8 +9,9 @@ use uwasa_core::event::Event;
 use uwasa_core::internal;
 use uwasa_core::io::{Control, Input, Message, StreamId, StreamInput};
 use uwasa_core::pool::Pool;
+use uwasa_core::wire::tags;
 
-use super::requests::Call;
+use super::requests::{Call, Pending};
 use super::streams::StreamEvent;
 use super::{Driver, Flow, Handle, Request};
 
@@ -20,6 +21,8 @@ const FLUSH_POLL: Duration = Duration::from_millis(20);
 pub trait Listener: Send {
     fn on_event(&mut self, event: &Event, pool: &Pool);
     fn on_message(&mut self, message: Message);
+    /// The node has found that it has lost at least this many user events. The other events of that merge have come first.
+    fn on_events_lost(&mut self, count: u64);
     /// Whether the senders of messages must wait.
     fn is_busy(&self) -> bool {
         false
@@ -46,6 +49,23 @@ impl Driver {
         if has_any {
             self.tell_backlog();
         }
+    }
+
+    /// Reads, changes and sets the own tags in one step, so that no other change is lost.
+    pub(super) fn change_tag(
+        &mut self,
+        name: &str,
+        value: Option<&str>,
+        reply: oneshot::Sender<Result<(), OpError>>,
+    ) -> Flow {
+        let own = self.node.member(self.node.id(), &self.pool);
+        let mut all = own.map(|it| tags::decode(&it.profile.meta)).unwrap_or_default();
+        all.set(name, value);
+        let (done, mut result) = oneshot::channel();
+        let (_, flow) = self.command(Command::SetTags(all), Pending::Command(done));
+        // A refusal comes at once, but a success only after the last retransmission.
+        _ = reply.send(result.try_recv().map_or(Ok(()), |it| it.map(drop)));
+        flow
     }
 
     pub(super) fn deliver_own_messages(&mut self) -> Flow {
@@ -97,6 +117,12 @@ impl Handle {
         let (reply, result) = oneshot::channel();
         _ = self.requests.send(Call::Request(Request::Command { command, reply })).await;
         result
+    }
+
+    /// Sets or removes one tag, and keeps the others. It returns when the change is in effect on this node.
+    pub async fn change_tag(&self, name: String, value: Option<String>) -> Result<(), OpError> {
+        let result = self.call(|reply| Call::ChangeTag { name, value, reply }).await;
+        result.unwrap_or(Err(OpError::ShutDown))
     }
 
     /// Queues an application message. False once the driver has ended.

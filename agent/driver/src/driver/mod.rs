@@ -415,8 +415,14 @@ impl Driver {
         renew_nonces(&mut self.node, &mut cx);
         self.node.handle(input, &mut cx);
         self.observe(source);
-        self.tell_notes(from);
-        self.drain()
+        let lost_events = self.tell_notes(from);
+        let flow = self.drain();
+        if lost_events > 0
+            && let Some(listener) = &mut self.listener
+        {
+            listener.on_events_lost(lost_events);
+        }
+        flow
     }
 
     /// Hands the node a control input that has no outputs.

@@ -24,9 +24,10 @@ pub(super) const QUEUE_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Driver {
     /// Tells what came with the last input, which `from` sent. To be called before the effects are carried out: with them
-    /// streams are forgotten.
-    pub(super) fn tell_notes(&mut self, from: Option<SocketAddr>) {
+    /// streams are forgotten. Returns the number of user events that the node has reported as lost.
+    pub(super) fn tell_notes(&mut self, from: Option<SocketAddr>) -> u64 {
         let (mut told, mut withheld) = (false, 0);
+        let mut lost = 0;
         self.narrator.is_searching = false;
         while let Some(note) = self.out.take_note() {
             match note {
@@ -54,7 +55,7 @@ impl Driver {
                 Note::Searching => self.narrator.is_searching = true,
                 Note::Searched { pinged, answered } => searched(pinged, answered),
                 Note::MassFailureEnded => mass_failure::ended(),
-                Note::EventsLost { count } => events_lost(count),
+                Note::EventsLost { count } => lost += count,
                 Note::EventWithheld => withheld += 1,
                 Note::EventSuperseded { name, ltime } => event_superseded(&name, ltime),
                 Note::MessagesDelayed { to, failure } => {
@@ -89,10 +90,10 @@ impl Driver {
                 Note::NameRefused | _ => {}
             }
         }
-        if withheld > 0 {
-            events_withheld(withheld, self.listener.is_some());
-        }
+        events_lost(lost);
+        events_withheld(withheld, self.listener.is_some());
         self.narrator.count_drops(from, told, self.node.stats());
+        lost
     }
 
     fn name_kept(&self, rival: SocketAddr) {
@@ -205,15 +206,21 @@ fn searched(pinged: usize, answered: usize) {
 }
 
 fn events_lost(count: u64) {
+    if count == 0 {
+        return;
+    }
     counter!("uwasa.events.missed").increment(count);
     tracing::warn!(
         target: "serf",
-        "Missed user events while down or cut off, {count} of which are no longer in the peer's buffer. \
-         Unless another member has them, they are lost: send them again if this host needs them"
+        "Missed user events, at least {count}, and can no longer fetch them. This node or their sender was down or cut off, \
+         or the sender had not joined yet. Send them again if this host needs them"
     );
 }
 
 fn events_withheld(count: usize, is_embedded: bool) {
+    if count == 0 {
+        return;
+    }
     let noun = if count == 1 { "event" } else { "events" };
     // An embedded member has no RPC, and its joins never ask for a replay.
     let advice =

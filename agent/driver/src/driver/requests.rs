@@ -80,6 +80,7 @@ pub(super) enum Call {
     Why(Question, oneshot::Sender<Option<Explanation>>),
     Record(Box<FlightFile>),
     Message { to: String, payload: bytes::Bytes },
+    ChangeTag { name: String, value: Option<String>, reply: oneshot::Sender<Result<(), OpError>> },
     Flush { begins: bool, reply: oneshot::Sender<(usize, bool)> },
     RejoinSeeds { seeds: Vec<SocketAddr>, replay: bool, reply: oneshot::Sender<JoinAnswer> },
     Unanswered(oneshot::Sender<BTreeMap<String, String>>),
@@ -360,6 +361,9 @@ impl Driver {
             Call::Message { to, payload } => {
                 self.feed(Input::Control(Control::SendMessage { to: &to, payload: &payload }))
             }
+            Call::ChangeTag { name, value, reply } => {
+                self.change_tag(&name, value.as_deref(), reply)
+            }
             Call::Flush { begins, reply } => answer(reply, self.flush(begins)),
             Call::Record(file) => {
                 let flight = self.flight.insert(Box::new(Flight::new(*file)));
@@ -403,7 +407,7 @@ impl Driver {
         }
     }
 
-    fn command(&mut self, command: Command, pending: Pending) -> (u64, Flow) {
+    pub(super) fn command(&mut self, command: Command, pending: Pending) -> (u64, Flow) {
         self.ops += 1;
         let op = self.ops;
         self.pending.insert(op, pending);

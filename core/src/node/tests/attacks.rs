@@ -147,7 +147,7 @@ fn one_forged_time_does_not_use_up_all_times() {
 fn one_clock_far_ahead_does_not_stop_the_merge_of_statuses() {
     let mut victim = Victim::with(Options::lan());
     let state = encoded(|out| {
-        let mut encoder = serf_wire::StateEncoder::start(out, &[], 1 << 57, 0);
+        let mut encoder = serf_wire::StateEncoder::start(out, &[], &[], 1 << 57, 0);
         encoder.member_clock(9);
         encoder.left_members(1, ["n"]);
         encoder.query_clock(1);

@@ -12,7 +12,7 @@ fn with_snapshot() -> Options {
 }
 
 impl Wire {
-    fn join_without_replay(&mut self, node: usize, seeds: &[usize]) {
+    pub(super) fn join_without_replay(&mut self, node: usize, seeds: &[usize]) {
         let seeds = seeds.iter().map(|it| addr(*it)).collect();
         self.command(node, Command::Join { seeds, replay_events: false });
         self.run(seconds(3));
@@ -25,7 +25,7 @@ impl Wire {
     }
 
     /// Starts `n2` from a file, with itself and `n0` as seeds.
-    fn resume(&mut self, file: &[u8]) {
+    pub(super) fn resume(&mut self, file: &[u8]) {
         let rejoins = self.config.rejoin_after_leave;
         restore(self, 2, &Restored::read(file, rejoins));
         if has_event_clock(file, rejoins) {
@@ -80,21 +80,6 @@ fn an_event_during_the_leave_is_not_repeated_and_a_final_leave_forgets_the_rest(
         wire.spread_events(2);
         wire.resume(&file(&wire, 2));
         assert_eq!(wire.user_events(2), if rejoin_after_leave { 3 } else { 1 });
-    }
-}
-
-#[test]
-fn events_that_are_gone_from_the_buffer_are_reported() {
-    for (sent, expected) in [(4, vec![]), (7, vec![3])] {
-        let mut wire = joined_after(Options { event_buffer: 4, ..with_snapshot() }, 2);
-        wire.crash(2);
-        (0..sent).for_each(|_| wire.spread_events(1));
-        wire.out.listen();
-        wire.resume(&file(&wire, 2));
-        let lost = wire.notes.iter().filter_map(|note| {
-            if let Note::EventsLost { count } = note { Some(*count) } else { None }
-        });
-        assert_eq!((lost.collect(), wire.user_events(2)), (expected, 4));
     }
 }
 

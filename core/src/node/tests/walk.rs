@@ -339,7 +339,7 @@ impl Walk {
         let (event_clock, member_clock, query_clock) = (self.ltime(), self.ltime(), self.ltime());
         let statuses = [(self.name(), self.ltime()), (self.name(), self.ltime())];
         let state = encoded(|out| {
-            let mut encoder = serf_wire::StateEncoder::start(out, &[], event_clock, 1);
+            let mut encoder = serf_wire::StateEncoder::start(out, &[], &[], event_clock, 1);
             encoder.slot(slot, 1, [("e", None, None)]);
             encoder.member_clock(member_clock);
             encoder.left_members(1, [left]);

@@ -30,6 +30,11 @@ impl Membership {
         if is_young { self.started } else { Moment::LONG_AGO }
     }
 
+    /// Whether the process is a new member that still withholds the events from before its start.
+    pub(super) fn is_young(&self, now: Moment) -> bool {
+        !self.is_resumed && self.trusted_start(now) > Moment::LONG_AGO
+    }
+
     /// Whether events without an age may still count as the history of the first cluster.
     pub(crate) fn may_withhold_history(&self, now: Moment) -> bool {
         self.history_below > 1 && self.trusted_start(now) > Moment::LONG_AGO

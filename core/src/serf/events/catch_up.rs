@@ -12,20 +12,18 @@
 //! wrote for it, withholds nothing for being older than its start. A join with replay delivers the withheld events, unless a newer
 //! coalescable event has replaced them.
 //!
-//! A node that has resumed, or that finds a member which it holds as failed or reaped, also reports at a join the Lamport times that it
-//! has missed and for which the peer has no event.
-
-use core::ops::Range;
+//! The node reports the events that it has [lost](super::losses) at the end of each merge.
 
 use bytes::Bytes;
 
 use super::admit::{Admission, Membership, Offer, admit};
 use super::known::Known;
+use super::losses::{Losses, Receipt};
 use crate::base::time::{Instant, Moment};
 use crate::config::Config;
 use crate::event::UserEvent;
 use crate::layer::SwimCx;
-use crate::msg::serf::UserEventMessage;
+use crate::msg::serf::{EventMark, UserEventMessage};
 use crate::note::Note;
 use crate::pool::NodeId;
 use crate::serf::Serf;
@@ -33,12 +31,14 @@ use crate::serf::outgoing::fits_packet;
 use crate::stats::{DropReason, bump};
 use crate::swim::Swim;
 use crate::trace::EventPath;
-use crate::wire::serf::{decode_user_event, encode_user_event, user_event_len};
+use crate::wire::serf::{State, decode_user_event, encode_user_event, user_event_len};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CatchUp {
     pub(crate) membership: Membership,
     pub(crate) known: Known,
+    /// It stays empty under Serf's rules.
+    pub(in crate::serf) losses: Losses,
     /// This process has not exchanged states with another member yet.
     pub(crate) is_new: bool,
     /// The event clock of a snapshot that does not say up to which Lamport time events were handled.
@@ -71,25 +71,60 @@ impl Serf {
         message: &UserEventMessage<'_>,
         offer: Offer,
         assumed: Option<Moment>,
+        path: EventPath,
         cx: &mut SwimCx<'_>,
     ) -> Option<UserEvent> {
-        let past = &mut self.catch_up;
-        let admission = admit(&past.membership, offer, past.moment(cx.now));
-        if admission == Admission::Refuse {
+        let admission = admit(&self.catch_up.membership, offer, self.catch_up.moment(cx.now));
+        let received = if admission == Admission::Refuse {
             cx.stats.drop(DropReason::EventTooOld);
+            None
+        } else {
+            self.events.receive(message, cx.stats)
+        };
+        let Some((event, stamp)) = received else {
+            // Most offers are duplicates, which need no digest.
+            let is_duplicate =
+                message.ltime >= self.events.window().start && self.events.is_buffered(message);
+            if admission != Admission::Run || !is_duplicate {
+                self.record_offer(message, offer, admission, Receipt::Refused, cx.config);
+            }
             return None;
-        }
-        let (event, stamp) = self.events.receive(message, cx.stats)?;
+        };
         stamp.sent = offer.sent.or(assumed);
         stamp.is_withheld = admission != Admission::Run;
         stamp.is_skipped = admission == Admission::Skip;
-        if stamp.is_withheld {
-            past.newest_withheld = past.newest_withheld.max(event.ltime);
+        let receipt = if path == EventPath::PushPull { Receipt::PushPull } else { Receipt::Gossip };
+        self.record_offer(message, offer, admission, receipt, cx.config);
+        if admission != Admission::Run {
+            self.catch_up.newest_withheld = self.catch_up.newest_withheld.max(event.ltime);
             cx.note(|| Note::EventWithheld);
             return None;
         }
         bump(&mut cx.stats.events_delivered);
         Some(event)
+    }
+
+    fn record_offer(
+        &mut self,
+        event: &UserEventMessage<'_>,
+        offer: Offer,
+        admission: Admission,
+        receipt: Receipt,
+        config: &Config,
+    ) {
+        // The clock has not passed a Lamport time that is implausible.
+        if config.rules().catch_up_events && event.ltime < self.events.time() {
+            let mark = EventMark::of(event.ltime, event.name, event.payload.unwrap_or_default());
+            self.catch_up.losses.on_offer(mark, offer.sent, admission, receipt);
+        }
+    }
+
+    /// Remembers an own event, so that its return from a peer is no loss.
+    pub(in crate::serf) fn record_own_event(&mut self, event: &UserEvent, config: &Config) {
+        if config.rules().catch_up_events {
+            let mark = EventMark::of(event.ltime, &event.name, &event.payload);
+            self.catch_up.losses.on_sent(mark);
+        }
     }
 
     /// When a peer's event was sent, if its age counts under these rules.
@@ -126,7 +161,11 @@ impl Serf {
         if id == swim.me() {
             return;
         }
-        let is_recent = !self.catch_up.is_new && swim.record(id).is_none() && !self.has_lost(id);
+        let has_returned = self.has_lost(id);
+        if has_returned {
+            self.catch_up.losses.on_return();
+        }
+        let is_recent = !self.catch_up.is_new && swim.record(id).is_none() && !has_returned;
         let (now, past) = (self.catch_up.moment(cx.now), &mut self.catch_up);
         if core::mem::take(&mut past.has_lone_events) {
             let stamps = self.events.ring.iter_mut().flatten().flat_map(|it| &mut it.stamps);
@@ -159,11 +198,6 @@ impl Serf {
         }
     }
 
-    /// The first Lamport time of the events that this node may have missed.
-    pub(crate) fn first_missed_event(&self) -> u64 {
-        if self.catch_up.is_new { self.events.ltime_min() } else { self.events.time() }
-    }
-
     /// A join asks for a replay. Runs the withheld events, except those that would undo a newer one.
     pub(crate) fn replay_withheld(&mut self, cx: &mut SwimCx<'_>) {
         let added_below = core::mem::replace(&mut self.catch_up.added_below, u64::MAX);
@@ -177,15 +211,14 @@ impl Serf {
         past.added_below = added_below;
     }
 
-    /// The state of a peer was merged. `missed`: the Lamport times that it should have supplied.
+    /// The state of a peer was merged. `is_back`: it is the first peer of a resumed node, and belongs to the snapshot's cluster.
     pub(in crate::serf) fn end_catch_up(
         &mut self,
-        missed: Option<Range<u64>>,
+        state: &State<'_>,
+        is_back: bool,
         cx: &mut SwimCx<'_>,
     ) {
-        if let Some(count) = missed.map(|it| self.events.missing(&it)).filter(|it| *it > 0) {
-            cx.note(|| Note::EventsLost { count });
-        }
+        self.report_losses(state, is_back, cx);
         let (now, past) = (self.catch_up.moment(cx.now), &mut self.catch_up);
         let is_first = core::mem::take(&mut past.is_new);
         if is_first {
@@ -196,5 +229,20 @@ impl Serf {
         let below = self.events.ltime_min().max(history_below).max(joined_below);
         let skipped = below.saturating_sub(1).max(past.newest_withheld);
         self.record_skipped_events(skipped, is_first && !is_resumed, cx);
+    }
+
+    fn report_losses(&mut self, state: &State<'_>, is_back: bool, cx: &mut SwimCx<'_>) {
+        let now = self.catch_up.moment(cx.now);
+        let window = self.events.window();
+        let CatchUp { losses, membership, is_new, .. } = &mut self.catch_up;
+        losses.skip_below(self.events.ltime_min());
+        if *is_new && !is_back {
+            // The membership begins now. But a resumed node may already have heard from its own cluster, which has moved its clock.
+            losses.skip_below(if membership.is_resumed { state.clocks.event } else { window.end });
+        }
+        let count = losses.end_merge(state.marks(), &window, membership, now);
+        if count > 0 {
+            cx.note(|| Note::EventsLost { count });
+        }
     }
 }

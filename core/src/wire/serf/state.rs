@@ -3,7 +3,7 @@
 //! It is written piece by piece from what the sender keeps, and read by iterators over the received bytes: it names every
 //! member, so neither side holds it as a structure.
 
-use crate::msg::serf::{SerfMessageType, StateClocks};
+use crate::msg::serf::{EventMark, SerfMessageType, StateClocks};
 use crate::wire::msgpack::{DecodeError, Dialect, Reader, Writer, key};
 use crate::wire::swim::usize_from;
 
@@ -36,21 +36,33 @@ enum Piece {
 
 impl<'o> StateEncoder<'o> {
     /// Writes the type byte, the event clock (the next value to be used) and the start of `slots` event slots. `known` has
-    /// recent members, each with the milliseconds for which the sender has known it.
+    /// recent members, each with the milliseconds for which the sender has known it. `marks` stand for events that have
+    /// left the sender's buffer.
     pub fn start(
         out: &'o mut Vec<u8>,
         known: &[(&str, u64)],
+        marks: &[EventMark],
         event_ltime: u64,
         slots: usize,
     ) -> Self {
         let mut writer = Writer::new(out, Dialect::Gossip);
-        writer.message(SerfMessageType::PushPull as u8, 6 + u8::from(!known.is_empty()));
+        let keys = 6 + u8::from(!known.is_empty()) + u8::from(!marks.is_empty());
+        writer.message(SerfMessageType::PushPull as u8, keys);
         if !known.is_empty() {
             writer.literal(key!("Known"));
             writer.map(known.len());
             for (name, age) in known {
                 writer.text(name);
                 writer.unsigned(*age);
+            }
+        }
+        if !marks.is_empty() {
+            writer.literal(key!("Marks"));
+            writer.array(marks.len());
+            for mark in marks {
+                writer.array(2);
+                writer.unsigned(mark.ltime);
+                writer.unsigned(mark.digest.into());
             }
         }
         writer.literal(key!("EventLTime"));
@@ -180,6 +192,7 @@ pub struct State<'a> {
     status_ltimes: Items<'a>,
     knows_statuses: bool,
     known: Items<'a>,
+    marks: Items<'a>,
 }
 
 impl<'a> State<'a> {
@@ -192,6 +205,12 @@ impl<'a> State<'a> {
     /// The members that the sender has learned of lately, each with the milliseconds since then. Malformed entries are left out.
     pub fn known(&self) -> impl Iterator<Item = (&'a str, u64)> {
         StatusLTimes(self.known.clone()).flatten()
+    }
+
+    /// The marks of events that have left the sender's buffer, and that others may have missed. Malformed ones are left out.
+    pub fn marks(&self) -> impl Iterator<Item = EventMark> {
+        let mut items = self.marks.clone();
+        core::iter::from_fn(move || items.next_with(1, read_mark)).flatten().flatten()
     }
 
     /// Names of the members that left.
@@ -241,6 +260,10 @@ pub(crate) fn decode_state_knowing(
             b"Known" => {
                 // Serf's agents ignore this key, so a malformed value must not cost the whole state.
                 state.known = Items::map(&mut reader.clone()).unwrap_or_default();
+                reader.skip()?;
+            }
+            b"Marks" => {
+                state.marks = Items::array(&mut reader.clone()).unwrap_or_default();
                 reader.skip()?;
             }
             b"LeftMembers" => state.left_members = Items::array(reader)?,
@@ -420,6 +443,15 @@ fn read_event<'a>(reader: &mut Reader<'a>) -> Result<SlotEvent<'a>, DecodeError>
         }
     }
     Ok((name, payload, age))
+}
+
+/// Reads an array that begins with a Lamport time and a digest.
+fn read_mark(reader: &mut Reader<'_>) -> Result<Option<EventMark>, DecodeError> {
+    let mut fields = Items::array(reader)?;
+    let mut next = || fields.next_with(1, Reader::unsigned)?.ok();
+    let ltime = next();
+    let digest = next().and_then(|it| u32::try_from(it).ok());
+    Ok(ltime.zip(digest).map(|(ltime, digest)| EventMark { ltime, digest }))
 }
 
 /// A malformed age counts as unknown, because Serf's agents ignore the key and accept the event.

@@ -1,7 +1,7 @@
 use super::*;
 use crate::msg::serf::{
-    ConflictResponse, Filter, JoinIntent, KeyResponse, LeaveIntent, QueryMessage, QueryResponse,
-    RelayHeader, StateClocks, UserEventMessage,
+    ConflictResponse, EventMark, Filter, JoinIntent, KeyResponse, LeaveIntent, QueryMessage,
+    QueryResponse, RelayHeader, StateClocks, UserEventMessage,
 };
 use crate::wire::msgpack::DecodeErrorKind;
 
@@ -41,6 +41,19 @@ fn a_malformed_age_or_list_of_known_members_counts_as_unknown() {
 }
 
 #[test]
+fn marks_have_their_documented_bytes_and_malformed_ones_are_left_out() {
+    let mark = EventMark::of(5, "deploy", b"v2");
+    let mut out = Vec::new();
+    StateEncoder::start(&mut out, &[], &[mark], 6, 0);
+    assert!(out.starts_with(b"\x02\x87\xa5Marks\x91\x92\x05\xce\xcc\xb9\x53\x2b"), "{out:x?}");
+    let body =
+        b"\x82\xa5Marks\x94\x07\x91\x01\x92\x01\xff\x92\x05\xce\xcc\xb9\x53\x2b\xa5LTime\x09";
+    assert!(decode_state(body).expect("its framing is sound").marks().eq([mark]));
+    let state = decode_state(b"\x82\xa5Marks\x07\xa5LTime\x09").expect("its framing is sound");
+    assert_eq!((state.marks().count(), state.clocks.member), (0, 9));
+}
+
+#[test]
 fn no_damaged_byte_gives_a_gossiped_event_a_wrong_age() {
     let (ltime, name, payload) = (5, "deploy", Some(&b"v2"[..]));
     let event = UserEventMessage { ltime, name, payload, coalesce: false, age: Some(1_500) };
@@ -73,7 +86,7 @@ fn broken_framing_refuses_the_whole_state() {
 #[should_panic(expected = "slots not written")]
 fn the_encoder_insists_on_every_slot() {
     let mut out = Vec::new();
-    StateEncoder::start(&mut out, &[], 1, 2).member_clock(1);
+    StateEncoder::start(&mut out, &[], &[], 1, 2).member_clock(1);
 }
 
 /// Every message as an array, its fields in the order of declaration (docs/protocol.md, "Serf messages").

@@ -294,7 +294,8 @@ fn flat_events(slots: &Value) -> Vec<Value> {
 
 fn encode_state(state: &serf::State<'_>, slots: &[Value]) -> Vec<u8> {
     let mut out = Vec::new();
-    let mut encoder = serf::StateEncoder::start(&mut out, &[], state.clocks.event, slots.len());
+    let mut encoder =
+        serf::StateEncoder::start(&mut out, &[], &[], state.clocks.event, slots.len());
     let mut events = state.events().map(|event| event.expect("sound"));
     for slot in slots {
         if slot.is_null() {

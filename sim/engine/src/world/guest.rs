@@ -54,6 +54,8 @@ pub enum Notice<'a> {
     /// A pause has ended, or the host's clock has changed.
     Resumed,
     Event(&'a Event),
+    /// The node has found that it has lost at least this many user events.
+    EventsLost(u64),
     Message(Message),
     Response {
         query: u64,

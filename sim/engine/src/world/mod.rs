@@ -241,10 +241,8 @@ impl<'a> World<'a> {
 
     /// Goes to time zero. A warm start builds every node here; a cold one plans their boots.
     pub(crate) fn start(&mut self, guest: Option<Box<dyn Guest>>) {
-        if self.buggify_driver.is_some() {
-            self.outbox.listen();
-        }
         if guest.is_some() || self.buggify_driver.is_some() {
+            self.outbox.listen();
             self.outbox.accept_messages();
         }
         if self.scenario.servers.as_ref().is_some_and(|it| Feature::Doctor.is_in(it)) {

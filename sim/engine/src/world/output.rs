@@ -4,6 +4,7 @@ use uwasa_core::event::Event;
 use uwasa_core::internal::wire_len;
 use uwasa_core::io::Output;
 use uwasa_core::node::Node;
+use uwasa_core::note::Note;
 use uwasa_core::trace::{MemberStatus, Trace};
 use uwasa_core::why::Source;
 use uwasa_core::wire::stream::abridged_len;
@@ -22,7 +23,11 @@ impl World<'_> {
         if !self.evidence.is_empty() {
             self.gather_evidence(node, source);
         }
+        let mut lost_events = 0;
         while let Some(note) = self.outbox.take_note() {
+            if let Note::EventsLost { count } = note {
+                lost_events += count;
+            }
             if !self.evidence.is_empty() || self.buggify_driver.is_some() {
                 self.observers.emit_io(node, Io::Note(&note), view!(self));
             }
@@ -38,6 +43,9 @@ impl World<'_> {
         // A blocked process holds its pings back, so no cut has dropped them.
         self.last_pings.iter_mut().for_each(|it| it.unsent.clear());
         messages.into_iter().for_each(|it| self.notify_guest(node, Notice::Message(it)));
+        if lost_events > 0 {
+            self.notify_guest(node, Notice::EventsLost(lost_events));
+        }
         self.refuse_ping(node);
         if let Some(reason) = self.shut_down.take() {
             self.on_shut_down(node, reason);

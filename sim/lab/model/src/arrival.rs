@@ -6,8 +6,8 @@ use bytes::Bytes;
 use uwasa_core::collections::Order as _;
 use uwasa_core::config::Config;
 use uwasa_core::event::UserEvent;
-use uwasa_core::internal::{Admission, Known, Membership, Offer, admit};
-use uwasa_core::msg::serf::{QUERY_FLAG_RESENT, QueryMessage, UserEventMessage};
+use uwasa_core::internal::{Admission, Known, Losses, Membership, Offer, Receipt, admit};
+use uwasa_core::msg::serf::{EventMark, QUERY_FLAG_RESENT, QueryMessage, UserEventMessage};
 use uwasa_core::pool::NodeId;
 use uwasa_core::time::{Moment, duration_nanos};
 use uwasa_core::trace::MemberStatus::Left;
@@ -22,6 +22,7 @@ use super::{Stop, Verdict};
 pub(super) struct Arrival {
     membership: Membership,
     pub(super) known: Known,
+    pub(super) losses: Losses,
     /// Under Serf's rules, a join would have skipped the events below this Lamport time.
     pub(super) added_below: u64,
     withheld: Vec<UserEvent>,
@@ -40,25 +41,8 @@ pub(super) struct Arrival {
 pub(super) struct OldEvents {
     serf_skips: bool,
     shared_since: Option<Moment>,
-    /// The node is back in its cluster, and has missed the events from this Lamport time on.
-    missed_since: Option<u64>,
-}
-
-impl OldEvents {
-    /// The node reports the missed times below the peer's clock `end` for which it has got no event.
-    fn check_report(self, end: u64, events: &Events, step: &Step<'_>) -> Verdict {
-        let start = self.missed_since.map_or(end, |start| start.min(end));
-        let buffered = events.oldest(step.config).clamp(start, end)..end;
-        let mut times =
-            Vec::from_iter(events.seen.keys().map(|it| it.0).filter(|it| buffered.contains(it)));
-        times.dedup();
-        let (found, most) = (step.outputs.lost_events, end - start - times.len() as u64);
-        // An unused slot of the buffer may still hold an older event.
-        let unused = u64::from(step.config.event_buffer) - times.len() as u64;
-        let least = most - unused.min(buffered.start - start);
-        ensure!((least..=most).contains(&found), "reports {found} lost events instead of {most}");
-        Ok(())
-    }
+    /// The node has resumed, and its first peer belongs to the snapshot's cluster.
+    is_back: bool,
 }
 
 impl Arrival {
@@ -72,6 +56,27 @@ impl Arrival {
 
     pub(super) fn has_skipped(&self, (ltime, name, payload): &(u64, Box<str>, Bytes)) -> bool {
         self.skipped.iter().any(|it| (it.ltime, &it.name, &it.payload) == (*ltime, name, payload))
+    }
+
+    /// The number of events that the node newly knows to be lost at the end of a merge.
+    fn count_losses(
+        &mut self,
+        state: &State<'_>,
+        old: OldEvents,
+        events: &Events,
+        now: Moment,
+        step: &Step<'_>,
+    ) -> u64 {
+        if !step.rules.catch_up_events {
+            return 0;
+        }
+        self.losses.skip_below(events.floor);
+        if self.is_new() && !old.is_back {
+            let clock = if self.membership.is_resumed { state.clocks.event } else { events.clock };
+            self.losses.skip_below(clock);
+        }
+        let window = events.oldest(step.config)..events.clock;
+        self.losses.end_merge(state.marks(), &window, &self.membership, now)
     }
 
     /// The state of a peer was merged. Returns up to which Lamport time the node has skipped or withheld events.
@@ -101,6 +106,7 @@ impl Arrival {
         Self {
             membership,
             known: Known::default(),
+            losses: Losses::default(),
             added_below: 0,
             withheld: Vec::new(),
             skipped: Vec::new(),
@@ -130,6 +136,9 @@ impl Process {
         }
         let now = self.moment();
         let is_unknown = self.table.row(id).status.is_none() && !self.is_absent(id);
+        if self.is_absent(id) {
+            self.arrival.losses.on_return();
+        }
         if self.arrival.is_new() {
             self.events.seen.values_mut().flatten().for_each(|sent| *sent = now.min(*sent));
         } else if step.rules.catch_up_events && is_unknown {
@@ -146,7 +155,7 @@ impl Process {
     ) -> Verdict<OldEvents> {
         let (is_new, is_resumed) = (self.arrival.is_new(), self.arrival.membership.is_resumed);
         let serf_skips = (is_join || self.events.is_newcomer()) && self.commands.has_join(true);
-        let mut old = OldEvents { serf_skips, shared_since: None, missed_since: None };
+        let mut old = OldEvents { serf_skips, shared_since: None, is_back: false };
         if !step.rules.catch_up_events
             || is_new && !is_resumed
             || !(is_join || is_new || serf_skips)
@@ -166,27 +175,35 @@ impl Process {
         {
             return Err(Stop::Undecided("a join with only erased members of the snapshot"));
         }
-        if (is_join || is_new) && common.iter().any(|it| is_resumed || is_absent(it)) {
-            old.missed_since = Some(if is_new { self.events.floor } else { self.events.clock });
-        }
+        old.is_back = is_new && !common.is_empty();
         let known = &self.arrival.known;
         old.shared_since = known.shared_since(common.into_iter(), state, step.pool, self.moment());
         Ok(old)
     }
 
-    /// Returns the event if it is new and is to run. It is dated `assumed` if it has no age.
+    /// Returns the event if it is new and is to run. It is dated `assumed` if it has no age. `receipt` applies if it is buffered.
     pub(super) fn take_offer(
         &mut self,
         message: &UserEventMessage<'_>,
         offer: Offer,
         assumed: Option<Moment>,
+        receipt: Receipt,
         step: &Step<'_>,
     ) -> Verdict<Option<UserEvent>> {
         let admission = admit(&self.arrival.membership, offer, self.moment());
-        if admission == Admission::Refuse {
-            return Ok(None);
+        let mut event = None;
+        if admission != Admission::Refuse {
+            event = self.events.accept(message, offer.sent.or(assumed), step)?;
         }
-        let mut event = self.events.accept(message, offer.sent.or(assumed), step)?;
+        let payload = message.payload.unwrap_or_default();
+        let key = (message.ltime, message.name.into(), Bytes::copy_from_slice(payload));
+        let is_duplicate =
+            admission == Admission::Run && event.is_none() && self.events.seen.contains_key(&key);
+        if step.rules.catch_up_events && message.ltime < self.events.clock && !is_duplicate {
+            let mark = EventMark::of(message.ltime, message.name, payload);
+            let receipt = if event.is_some() { receipt } else { Receipt::Refused };
+            self.arrival.losses.on_offer(mark, offer.sent, admission, receipt);
+        }
         if let Some(event) = event.take_if(|_| admission != Admission::Run) {
             self.arrival.skipped.extend((admission == Admission::Skip).then(|| event.clone()));
             self.pipeline.note_arrival(&event);
@@ -253,17 +270,20 @@ impl Process {
         for (ltime, name, payload, age) in state.events().flatten() {
             let message = UserEventMessage { ltime, name, payload, coalesce: false, age };
             let offer = Offer { ltime, sent: self.sent_at(age, step), is_in_cluster_state };
-            news.extend(self.take_offer(&message, offer, None, step)?);
+            news.extend(self.take_offer(&message, offer, None, Receipt::PushPull, step)?);
         }
         if is_peer {
             let now = self.moment();
+            let lost = self.arrival.count_losses(state, old, &self.events, now, step);
+            let found = step.outputs.lost_events;
+            ensure!(
+                !self.driver.listens || found == lost,
+                "reports {found} lost events instead of {lost}"
+            );
             let skipped = self.arrival.on_merged(state, self.events.floor, now);
             if step.rules.catch_up_events {
                 self.pipeline
                     .record_skipped(skipped, is_new && !self.arrival.membership.is_resumed);
-            }
-            if self.driver.listens {
-                old.check_report(clock, &self.events, step)?;
             }
         }
         if step.rules.ordered_events {

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use uwasa_core::command::{OpError, Reply};
 use uwasa_core::config::Config;
 use uwasa_core::event::UserEvent;
-use uwasa_core::internal::Offer;
-use uwasa_core::msg::serf::UserEventMessage;
+use uwasa_core::internal::{Offer, Receipt};
+use uwasa_core::msg::serf::{EventMark, UserEventMessage};
 use uwasa_core::time::{Moment, SECOND};
 use uwasa_sim_scenario::Nanos;
 
@@ -178,7 +178,9 @@ impl Process {
         step: &mut Step<'_>,
     ) -> Verdict {
         let offer = Offer { ltime: event.ltime, sent, is_in_cluster_state: false };
-        let Some(new) = self.take_offer(event, offer, assumed, step)? else { return Ok(()) };
+        let Some(new) = self.take_offer(event, offer, assumed, Receipt::Gossip, step)? else {
+            return Ok(());
+        };
         self.gossip_event(event, bytes, sent.or(assumed).is_some(), step);
         self.tell_event(new, false, step)
     }
@@ -310,6 +312,9 @@ impl Process {
                 .drain(..usize::from(self.events.sent.len() > step.config.event_buffer as usize));
         }
         self.events.seen.insert((ltime, event.name.clone(), event.payload.clone()), sent);
+        if step.rules.catch_up_events {
+            self.arrival.losses.on_sent(EventMark::of(ltime, &event.name, &event.payload));
+        }
         self.tell_event(UserEvent { ltime, ..event }, false, step)
     }
 }

@@ -95,7 +95,7 @@ pub(super) struct Outputs {
     pub(super) messages: Vec<(String, Vec<u8>)>,
     /// The members whose messages the node gives up, with their number, and whether it names a failure.
     pub(super) given_up: Vec<(Box<str>, usize, bool)>,
-    /// The number of Lamport times that the node reports as lost.
+    /// The number of events that the node reports as lost.
     pub(super) lost_events: u64,
     /// The pings that the node reports as answered.
     pub(super) acked: Vec<(Transport, NodeId)>,

@@ -444,6 +444,7 @@ impl Process {
         let seen =
             seen.map(|(it, sent)| (it.0, &*it.1, &*it.2, sent.map(|it| self.moment().age_of(it))));
         let known = self.arrival.known.ages(step.pool, self.moment());
+        let window = self.events.oldest(step.config)..self.events.clock;
         let clocks = [serf.clocks.member, serf.clocks.event, serf.clocks.query];
         for (is_right, what) in [
             (
@@ -457,6 +458,7 @@ impl Process {
                 "left members",
             ),
             (seen.eq(events), "events"),
+            (serf.marks().eq(self.arrival.losses.announced(&window)), "marks"),
             (serf.known().eq(known.into_iter().filter(|_| state.header.join)), "recent members"),
             (clocks == [self.members.clock, self.events.clock, self.queries.clock], "clocks"),
         ] {
