@@ -31,7 +31,7 @@ pub(in crate::agent) struct Registered {
 impl Requests<'_> {
     /// `needs_leader`: no follower could serve it.
     pub(super) fn execute(&mut self, task: Box<Task>, needs_leader: bool) {
-        let Some(task) = self.route_acl(task) else { return };
+        let Some(task) = self.route_acl(task, false) else { return };
         let request = Arc::clone(&task.request);
         if self.needs_restore(&task) {
             let error = self.shared.restore_error();
@@ -290,13 +290,15 @@ impl Requests<'_> {
         {
             return self.answer_from_store(task, Authorizer::default());
         }
-        let Some((task, caller)) = self.admit(task) else { return };
         if let RpcRequest::Api(api::Request { operation: Operation::Acl(write), .. }) =
             &*task.request
         {
             let write = write.clone();
+            let Some(task) = self.route_acl(task, true) else { return };
+            let Some((task, caller)) = self.admit(task) else { return };
             return self.write_acl(task, &write, &caller, true);
         }
+        let Some((task, caller)) = self.admit(task) else { return };
         let Some(read) = task.read().filter(|read| read.index > 0 && !task.has_blocked) else {
             return self.answer_from_store(task, caller);
         };

@@ -342,6 +342,18 @@ impl AclWrite {
         }
     }
 
+    /// Whether the write concerns an existing token that `acls` lacks. `secret` is the request's token.
+    pub(crate) fn names_unknown_token(&self, acls: &Acls, secret: &str) -> bool {
+        if let AclMutation::Token { id: Some(id), .. }
+        | AclMutation::CloneToken { id, .. }
+        | AclMutation::Delete(Kind::Token, id) = &*self.0
+        {
+            return acls.token(*id).is_none();
+        }
+        matches!(*self.0, AclMutation::Login(LoginWrite::Logout))
+            && acls.token_by_secret(secret).is_none()
+    }
+
     /// Prepares the log entry on the leader. `caller` is the accessor of the request's token.
     pub(crate) fn prepare(
         &self,

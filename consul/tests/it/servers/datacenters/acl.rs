@@ -53,6 +53,14 @@ fn a_secondary_copies_the_objects_of_the_primary_and_works_on_without_it() {
         ],
         [200, 403, 403]
     );
+    // A token that the secondary lacks is looked for in the primary, after a read barrier.
+    let delete = |agent: &Agent, token: &Token| {
+        agent.send("DELETE", &format!("/v1/acl/token/{}", token.accessor), &NONE).status
+    };
+    let brief = Token::of(dc2, &json!({"Local": true}));
+    assert_eq!([delete(dc2, &brief), delete(dc2, &brief)], [200, 404]);
+    let uncopied = Token::of(dc3, &json!({}));
+    assert_eq!([delete(dc3, &uncopied), delete(dc3, &uncopied)], [200, 404]);
     let status = ok(&dc2.send_as("", "GET", "/v1/acl/replication", &NONE));
     assert_eq!((&status["Running"], &status["SourceDatacenter"]), (&json!(true), &json!("dc1")));
     // The first lookup may have overlapped an invalidation, and is then not cached.

@@ -51,7 +51,12 @@ impl Requests<'_> {
     }
 
     /// Passes on a request about ACL objects that this server must not answer. Returns any other.
-    pub(in crate::agent) fn route_acl(&mut self, mut task: Box<Task>) -> Option<Box<Task>> {
+    /// `is_current`: a read barrier has shown that the state has every acknowledged write.
+    pub(in crate::agent) fn route_acl(
+        &mut self,
+        mut task: Box<Task>,
+        is_current: bool,
+    ) -> Option<Box<Task>> {
         self.name_resolver(&mut task);
         let RpcRequest::Api(request) = &*task.request else { return Some(task) };
         if !request.is_about_acls() {
@@ -69,6 +74,13 @@ impl Requests<'_> {
             _ if request.is_for_primary => api::Error::Failed(ClusterError::NotPrimary.to_string()),
             (Some(primary), Operation::Acl(write)) if write.is_bootstrap() => {
                 api::Error::Failed(format!("ACLs are bootstrapped in the primary datacenter: ask {primary}"))
+            }
+            // A new or deposed leader may lack a local token that works, and the primary would deny that it exists.
+            (Some(_), Operation::Acl(write))
+                if !is_current && write.names_unknown_token(self.shared.view.store.acls(), task.token()) =>
+            {
+                self.read(task, api::Consistency::Leader);
+                return None;
             }
             (Some(primary), operation) if self.needs_primary(operation, &task) => {
                 let request = api::Request { datacenter: primary.to_owned(), is_for_primary: true, ..request.clone() };
