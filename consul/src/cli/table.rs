@@ -119,7 +119,11 @@ static COMMANDS: [Command; 39] = [
                 Switch,
                 "Reload when a configuration file or certificate changes",
             ),
-            Flag("validate", Switch, "Checks the flags and files as a start does, and exits"),
+            Flag(
+                "validate",
+                Switch,
+                "Checks flags, files and addresses, but not ports or a unit's sandbox and flags, and exits",
+            ),
             Flag("node", Text(""), "The name of this node; else the name of the machine"),
             Flag("datacenter", Text("dc1"), "The datacenter of this agent"),
             Flag("bind", Text(""), "The address for gossip"),

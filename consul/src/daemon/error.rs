@@ -38,6 +38,8 @@ pub(super) enum DaemonError {
     Signals(io::Error),
     #[error("cannot write the pid_file {}: {}", path.display(), os_text(error))]
     PidFile { path: PathBuf, error: io::Error },
+    #[error("{key}: cannot write to {}: {}", dir.display(), os_text(error))]
+    Unwritable { key: &'static str, dir: PathBuf, error: io::Error },
     #[error(transparent)]
     Advertise(#[from] NoPrivateAddress),
     #[error("failed to setup node ID: \"{0}\" is no UUID of 36 characters")]

@@ -11,6 +11,7 @@ mod reload;
 mod rpc_handler;
 mod seeds;
 mod signals;
+mod validate;
 mod watches;
 
 use std::path::Path;
@@ -52,6 +53,7 @@ use reload::Reloader;
 use rpc_handler::RpcHandler;
 use signals::Signals;
 
+const NODE_ID_FILE: &str = "node-id";
 /// Only the owner can read the node id file.
 const MODE: u32 = 0o600;
 /// How long the exit waits for the responses to open HTTP requests.
@@ -67,7 +69,7 @@ pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) 
     };
     warnings.iter().for_each(console::warn);
     if config.is_only_validated() {
-        return match validate(&config) {
+        return match validate::run(&config) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => console::fail(&format!("==> {error}")),
         };
@@ -102,15 +104,6 @@ pub(crate) fn run(words: &[String], usage_error: impl FnOnce(&str) -> ExitCode) 
     log.release();
     queues.iter().for_each(LogQueue::drain);
     code.unwrap_or_else(|error| console::fail(&format!("==> {error}")))
-}
-
-/// Reads what a start reads beside the configuration itself. It writes nothing and opens no port, because an agent may be running.
-fn validate(config: &Config) -> Result<(), DaemonError> {
-    definition::read(config.watch_definitions())?;
-    config.advertised(&Interfaces::read())?;
-    tls::Settings::read(config)?;
-    definitions::of_files(config)?;
-    Ok(())
 }
 
 async fn run_agent(
@@ -299,17 +292,30 @@ async fn shut_down(
 /// The node id and advertised address. A generated id is stored in the data directory.
 fn identity(config: &Config) -> Result<NodeIdentity, DaemonError> {
     let address = config.advertised(&Interfaces::read())?;
+    if let Some(id) = known_node_id(config)? {
+        return Ok(NodeIdentity { id, address });
+    }
+    let id = rng::id().to_string();
+    if !config.data_dir.is_empty() {
+        let path = Path::new(&config.data_dir).join(NODE_ID_FILE);
+        write_atomically(&path, id.as_bytes(), MODE)
+            .map_err(|error| DaemonError::WriteNodeId { path, error })?;
+    }
+    Ok(NodeIdentity { id, address })
+}
+
+/// The node id of the configuration, or else that of the data directory.
+fn known_node_id(config: &Config) -> Result<Option<String>, DaemonError> {
     let given = &config.agent.node_id;
     if !given.is_empty() {
         let known = uuid::Uuid::try_parse(given).ok().filter(|_| given.len() == 36);
         let id = known.ok_or_else(|| DaemonError::InvalidNodeId(given.clone()))?;
-        return Ok(NodeIdentity { id: id.to_string(), address });
+        return Ok(Some(id.to_string()));
     }
-    let id = rng::id().to_string();
     if config.data_dir.is_empty() {
-        return Ok(NodeIdentity { id, address });
+        return Ok(None);
     }
-    let path = Path::new(&config.data_dir).join("node-id");
+    let path = Path::new(&config.data_dir).join(NODE_ID_FILE);
     // A new id would make this another node: that is for the operator to decide.
     let refused = |why: &str| DaemonError::ReadNodeId { path: path.clone(), why: why.to_owned() };
     match read_bytes(&path) {
@@ -320,16 +326,11 @@ fn identity(config: &Config) -> Result<NodeIdentity, DaemonError> {
             );
             let text = encoding::decode(&bytes).map_err(|_| refused(&why))?;
             let kept = uuid::Uuid::try_parse(text.trim()).map_err(|_| refused(&why))?;
-            return Ok(NodeIdentity { id: kept.to_string(), address });
+            Ok(Some(kept.to_string()))
         }
-        Err(ReadError::Open(error)) if error.kind() == std::io::ErrorKind::NotFound => {}
-        Err(ReadError::Open(error) | ReadError::Read(error)) => {
-            return Err(refused(&os_text(&error)));
-        }
+        Err(ReadError::Open(error)) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(ReadError::Open(error) | ReadError::Read(error)) => Err(refused(&os_text(&error))),
     }
-    write_atomically(&path, id.as_bytes(), MODE)
-        .map_err(|error| DaemonError::WriteNodeId { path, error })?;
-    Ok(NodeIdentity { id, address })
 }
 
 /// The settings of the sans-IO agent.

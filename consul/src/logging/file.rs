@@ -19,7 +19,7 @@ const MODE: u32 = 0o640;
 /// The location and rotation settings of the log files.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct Files {
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     /// The parts of a file name before and after its timestamp.
     stem: String,
     extension: String,

@@ -27,6 +27,11 @@ pub(crate) fn level(config: &Config) -> &str {
     }
 }
 
+/// The directory of the log files, if there are any.
+pub(crate) fn directory(config: &Config) -> Option<PathBuf> {
+    Files::of(&config.log).map(|files| files.dir)
+}
+
 /// Why the log cannot start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogError {

@@ -99,10 +99,32 @@ fn the_flags_and_files_of_a_running_agent_are_validated_without_a_start() {
         (json!({"no_such_key": 1}), &["agent"][..], "no_such_key"),
         (json!({"check": {"name": "a", "args": ["true"], "interval": "1s"}}), &["agent"], "cript"),
         (json!({"tls": {"defaults": {"ca_file": "lost.pem"}}}), &["agent"], "lost.pem"),
+        (json!({"node_id": "x"}), &["agent"], "no UUID"),
+        (json!({"recursors": ["127.0.0.1:0"]}), &["agent"], "recursors"),
+        (json!({"serf_lan": "192.0.2.1"}), &["agent"], "192.0.2.1 for gossip"),
+        (json!({"addresses": {"http": "192.0.2.1"}}), &["agent"], "192.0.2.1 for HTTP"),
+        (json!({"addresses": {"http": "unix://lost/socket"}}), &["agent"], "addresses: cannot"),
+        (json!({"data_dir": "etc/wrong.json/data"}), &["agent"], "not a directory"),
+        (json!({"log_file": "lost/consul.log"}), &["agent"], "log_file: cannot"),
+        (json!({"pid_file": "lost/pid"}), &["agent"], "pid_file: cannot"),
         (json!({"snapshot_agent": {"no_such_key": 1}}), &["snapshot", "agent"], "no_such_key"),
     ] {
         write(&agent, "wrong.json", &content);
         let (code, text) = validate(words);
         assert!(code == Some(1) && text.contains(reason), "{content}: {text}");
     }
+}
+
+#[test]
+fn validation_accepts_directories_that_only_a_start_creates() {
+    let agent = host(true);
+    for content in [
+        json!({"pid_file": "/run/uwasa-test-runtime-directory/pid"}),
+        json!({"data_dir": "new/data", "pid_file": "new/pid", "log_file": "new/data/"}),
+    ] {
+        write(&agent, "more.json", &content);
+        let (code, text) = command(&agent, &["agent", "-validate", "-config-dir=etc"]);
+        assert_eq!(code, Some(0), "{content}: {text}");
+    }
+    assert!(!agent.dir.path().join("new").exists());
 }
