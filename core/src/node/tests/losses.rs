@@ -4,7 +4,10 @@ use super::members::{file, restore};
 use super::rules::{config, quiet};
 use super::*;
 use crate::base::rng::Rng;
+use crate::msg::serf::UserEventMessage;
+use crate::msg::swim::MessageType;
 use crate::snapshot::Restored;
+use crate::wire::serf::encode_user_event;
 
 const BUFFER: u32 = 16;
 
@@ -22,7 +25,24 @@ fn listening(settings: impl Into<Config>, nodes: usize) -> Wire {
     wire
 }
 
+/// `n2` has joined `n0` and `n1`, which tell no ages, like Serf's agents.
+fn beside_serf(options: Options) -> Wire {
+    let mut wire = listening(config(options.clone(), |it| it.catch_up_events = false), 2);
+    wire.config = Arc::new(traced(&options.into()));
+    wire.start_as(2, "n2");
+    wire.join_without_replay(2, &[0]);
+    wire
+}
+
 impl Wire {
+    /// Gossips the event `old` of Lamport time 1 to a node.
+    fn offer_first_event(&mut self, node: usize, age: Option<u64>) {
+        let event = UserEventMessage { ltime: 1, name: "old", payload: None, coalesce: false, age };
+        let mut bytes = vec![MessageType::User as u8];
+        encode_user_event(&event, &mut bytes);
+        self.input(node, Input::Datagram { from: addr(1), bytes: &bytes });
+    }
+
     /// Sends events that differ from all others, five per second.
     fn send_distinct(&mut self, node: usize, count: u32) {
         for _ in 0..count {
@@ -190,6 +210,75 @@ fn a_first_peer_that_has_just_restarted_causes_no_report() {
     wire.resume(b"alive: n0 10.0.0.0:7946\nevent-clock: 1\n");
     wire.run(seconds(300));
     assert_eq!((wire.user_events(2), wire.reported()), (4, vec![0, 0, 0]));
+}
+
+#[test]
+fn events_without_an_age_that_a_join_after_a_cut_skips_are_reported() {
+    // With the long interval, no member notices the cut.
+    for probe_interval in [seconds(1), seconds(3_600)] {
+        for (sent, at_once) in [([BUFFER + 4, 0], 4), ([5, 0], 0), ([1, 1], 1)] {
+            let mut wire = beside_serf(Options { probe_interval, ..small() });
+            wire.send_distinct(0, 3);
+            wire.run(seconds(3));
+            wire.send_during_cut(sent);
+            wire.join_without_replay(2, &[0]);
+            assert_eq!(wire.reported()[2], at_once, "{sent:?}");
+            wire.run(seconds(300));
+            assert_eq!(wire.user_events(2), 3 + sent[1] as usize, "{sent:?}");
+            assert_eq!(wire.reported()[2], u64::from(sent[0]), "{sent:?}");
+        }
+    }
+}
+
+#[test]
+fn a_duplicate_that_a_join_skips_hides_no_earlier_loss() {
+    let mut wire = beside_serf(Options { probe_interval: seconds(3_600), ..small() });
+    wire.send_during_cut([2, 0]);
+    wire.send_distinct(0, 1);
+    wire.join_without_replay(2, &[0]);
+    wire.run(seconds(300));
+    assert_eq!((wire.user_events(2), wire.reported()[2]), (1, 2));
+}
+
+#[test]
+fn an_old_event_that_a_paused_member_passes_on_as_fresh_is_no_loss() {
+    let mut wire = listening(with_snapshot(), 3);
+    wire.send_event("old", 0, false);
+    wire.run(seconds(3));
+    wire.crash(2);
+    wire.resume(&file(&wire, 2));
+    wire.start_as(3, "n3");
+    wire.join_without_replay(3, &[0]);
+    wire.run(seconds(10));
+    wire.offer_first_event(2, Some(0));
+    wire.offer_first_event(3, Some(0));
+    wire.run(seconds(120));
+    assert_eq!(wire.reported(), [0; 4]);
+}
+
+#[test]
+fn a_new_event_with_an_old_lamport_time_is_reported_although_it_first_came_without_an_age() {
+    let mut wire = listening(small(), 2);
+    wire.send_distinct(0, 1);
+    wire.start_as(2, "n2");
+    wire.join_without_replay(2, &[0]);
+    wire.run(seconds(10));
+    wire.offer_first_event(2, None);
+    wire.offer_first_event(2, Some(0));
+    wire.run(seconds(120));
+    assert_eq!(wire.reported(), [0, 0, 1]);
+}
+
+#[test]
+fn a_gap_after_two_events_of_one_lamport_time_is_not_taken_for_a_time_that_serf_has_skipped() {
+    let mut wire = listening(small(), 3);
+    wire.send_event("one", 0, false);
+    wire.send_distinct(1, 1);
+    assert_eq!(wire.last_result(), Ok(Reply::EventSent { ltime: 1 }));
+    wire.run(seconds(3));
+    wire.send_during_cut([BUFFER + 1, 0]);
+    wire.run(seconds(120));
+    assert_eq!(wire.reported(), [0, 0, 1]);
 }
 
 #[test]

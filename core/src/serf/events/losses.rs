@@ -3,7 +3,9 @@
 //! core/src/README.md, "Lost events". The *window* is the last `event_buffer` Lamport times. A node accepts no event below it, so an
 //! event that is missing there is lost. A loss shows in one of two ways:
 //!
-//! - A *gap* is a Lamport time for which the node has no event. Only events move the clock, so each time had at least one.
+//! - A *gap* is a Lamport time for which the node has no event. Only events move the clock, so a gap is almost always a loss. But an
+//!   agent of Serf can give two concurrent events one time and skip the next. That gap counts too, because a real loss after two
+//!   events of one time looks the same.
 //! - The two sides of a partition use the same Lamport times, so the events of one side leave no gap on the other. The node therefore
 //!   remembers a mark of each event, and has lost an event whose mark it first sees below its window.
 //!
@@ -19,7 +21,7 @@ use crate::msg::serf::EventMark;
 
 /// The number of marks that a node remembers. They take 512 KiB.
 const MARKS_MAX: usize = 32_768;
-/// The number of refused events that are recorded between two merges. Each of them may move half of the marks in memory.
+/// The number of refused or historical events that are recorded between two merges. Each of them may move half of the marks in memory.
 const REFUSALS_MAX: u32 = 4_096;
 /// The number of marks that one state announces.
 const ANNOUNCED_MAX: usize = 1_024;
@@ -40,7 +42,7 @@ pub enum Receipt {
     Gossip,
     /// A push/pull has brought it, and the node has buffered it. Gossip may therefore have missed other members too.
     PushPull,
-    /// The node has not buffered it: it is a duplicate, it is too old, or the buffer is full.
+    /// The node has not buffered it: it is a duplicate, it is too old, a join has skipped it, or the buffer is full.
     Refused,
 }
 
@@ -55,6 +57,17 @@ struct Entry {
     announcements: u8,
 }
 
+impl Entry {
+    /// An entry that only keeps its event from counting as lost.
+    const fn settled(EventMark { ltime, digest }: EventMark) -> Self {
+        Self { ltime, digest, is_own: false, is_unreported: false, announcements: 0 }
+    }
+
+    const fn mark(&self) -> EventMark {
+        EventMark { ltime: self.ltime, digest: self.digest }
+    }
+}
+
 /// The node waits for peers to fill the gaps below a Lamport time.
 #[derive(Clone, Copy, Debug)]
 struct Wait {
@@ -66,7 +79,7 @@ struct Wait {
 /// What a node knows about the events that it should have got.
 #[derive(Clone, Debug)]
 pub struct Losses {
-    /// The events that the node has had or has lost, sorted by Lamport time and digest.
+    /// The events that the node has had, has lost or knows to be history, sorted by Lamport time and digest.
     entries: VecDeque<Entry>,
     /// Earlier Lamport times are from before the node's membership, or are forgotten.
     floor: u64,
@@ -76,11 +89,11 @@ pub struct Losses {
     counted_below: u64,
     /// The losses below `floor` that the next report includes.
     carried: u64,
-    /// The refused events that were recorded since the last merge.
+    /// The refused or historical events that were recorded since the last merge.
     refusals: u32,
     wait: Option<Wait>,
-    /// A member that this node had declared failed has returned, so the node may have been cut off.
-    has_seen_return: bool,
+    /// A failed member has returned, or a join within the node's cluster has skipped an event. So its gaps are no history.
+    was_away: bool,
 }
 
 impl Default for Losses {
@@ -93,7 +106,7 @@ impl Default for Losses {
             carried: 0,
             refusals: 0,
             wait: None,
-            has_seen_return: false,
+            was_away: false,
         }
     }
 }
@@ -101,7 +114,7 @@ impl Default for Losses {
 impl Losses {
     /// Records that a failed member has returned.
     pub fn on_return(&mut self) {
-        self.has_seen_return = true;
+        self.was_away = true;
     }
 
     /// Records an event that the node has sent.
@@ -117,30 +130,53 @@ impl Losses {
         admission: Admission,
         receipt: Receipt,
     ) {
+        // The first offer decides, because a member that was paused or has a backlog passes an old event on as a fresh one.
+        if self.find(mark).is_ok() {
+            return;
+        }
+        if matches!(admission, Admission::Withhold | Admission::Skip) {
+            // The event is from before the membership, so all earlier ones are too.
+            self.skip_below(mark.ltime + 1);
+            self.record_history(mark);
+            return;
+        }
         // A sender that was cut off, or had not joined yet, gives a new event an old Lamport time.
         let is_recent =
             sent.zip(self.floor_since).is_some_and(|(sent, at)| sent.nanos_since(at) > AGE_ERROR);
-        match admission {
-            Admission::Run if mark.ltime < self.floor && !is_recent => {}
-            Admission::Run => self.record(mark, receipt),
-            // A join after a partition skips the events without an age. They stay gaps, because the node was a member then.
-            Admission::Refuse if self.has_seen_return => {}
-            // The event is from before the membership, so all earlier ones are too.
-            Admission::Withhold | Admission::Skip | Admission::Refuse => {
-                self.skip_below(mark.ltime + 1);
+        if mark.ltime < self.floor && !is_recent {
+            // An event without an age may still prove to be recent, unless it has come with the floor.
+            if sent.is_some() || self.floor_since.is_none() {
+                self.record_history(mark);
             }
+            return;
+        }
+        // Only a join with a peer of the node's own cluster refuses events, so the node has missed this one as a member.
+        self.was_away |= admission == Admission::Refuse;
+        // A refused event stays a gap if it can, because a peer that knows its age may still bring it.
+        if admission == Admission::Run || self.has_event_at(mark.ltime) {
+            self.record(mark, receipt);
         }
     }
 
-    /// Records an event that the node would run.
+    /// Records an event from before the membership, if there is room.
+    fn record_history(&mut self, mark: EventMark) {
+        if let Err(place) = self.find(mark)
+            && self.entries.len() < MARKS_MAX
+            && self.refusals < REFUSALS_MAX
+        {
+            self.entries.insert(place, Entry::settled(mark));
+            self.refusals += 1;
+        }
+    }
+
+    /// Records an event of the node's membership.
     fn record(&mut self, mark: EventMark, receipt: Receipt) {
         let EventMark { ltime, digest } = mark;
         let is_refused = receipt == Receipt::Refused;
         if is_refused && self.refusals == REFUSALS_MAX {
             return;
         }
-        let found = self.entries.binary_search_by_key(&(ltime, digest), |it| (it.ltime, it.digest));
-        let Err(place) = found else { return };
+        let Err(place) = self.find(mark) else { return };
         if self.entries.len() == MARKS_MAX {
             self.forget_oldest();
             if ltime >= self.floor {
@@ -167,12 +203,14 @@ impl Losses {
     /// The events below this Lamport time are from before the node's membership, and are no loss.
     pub fn skip_below(&mut self, ltime: u64) {
         if ltime > self.floor {
-            self.forget_below(ltime);
+            for entry in self.entries.range_mut(self.places(self.floor..ltime)) {
+                *entry = Entry::settled(entry.mark());
+            }
+            self.raise_floor(ltime);
         }
     }
 
-    fn forget_below(&mut self, ltime: u64) {
-        self.entries.drain(self.places(0..ltime));
+    fn raise_floor(&mut self, ltime: u64) {
         self.floor_since = None;
         self.floor = self.floor.max(ltime);
         self.counted_below = self.counted_below.max(ltime);
@@ -183,8 +221,7 @@ impl Losses {
     pub fn announced(&self, window: &Range<u64>) -> Vec<EventMark> {
         let expired = self.entries.range(self.places(0..window.start));
         let announced = expired.filter(|it| it.announcements > 0);
-        let mut marks =
-            Vec::from_iter(announced.map(|it| EventMark { ltime: it.ltime, digest: it.digest }));
+        let mut marks = Vec::from_iter(announced.map(Entry::mark));
         if marks.len() > ANNOUNCED_MAX {
             // A peer that has caught up lacks only the oldest marks of a partition, and the newest may belong to a later one.
             marks.drain(ANNOUNCED_MAX / 2..marks.len() - ANNOUNCED_MAX / 2);
@@ -216,12 +253,13 @@ impl Losses {
             }
         }
         match self.overdue_below(window.end, now) {
-            Some(below) if member.is_young(now) && !self.has_seen_return => {
+            Some(below) if member.is_young(now) && !self.was_away => {
                 // The node has met a cluster that no longer has its history, and nothing suggests that the node was away.
                 self.skip_below(below);
                 self.count_below(window.start)
             }
             Some(below) => self.count_below(below.max(window.start)),
+            None if self.was_away => self.count_below(window.start),
             // Only the age of the oldest event in the window tells a loss from the history of a cluster that the node has just met.
             None if window.start >= self.counted_below && !self.has_event_at(window.start) => 0,
             None => self.count_below(window.start),
@@ -268,7 +306,13 @@ impl Losses {
         let Some(end) = self.entries.front().map(|it| it.ltime + 1) else { return };
         let oldest = self.entries.range(self.places(0..end));
         self.carried += oldest.filter(|it| it.is_unreported).count() as u64 + self.gaps_below(end);
-        self.forget_below(end);
+        self.entries.drain(self.places(0..end));
+        self.raise_floor(end);
+    }
+
+    /// The position of the entry with this mark, or else the position for it.
+    fn find(&self, mark: EventMark) -> Result<usize, usize> {
+        self.entries.binary_search_by_key(&(mark.ltime, mark.digest), |it| (it.ltime, it.digest))
     }
 
     fn has_event_at(&self, ltime: u64) -> bool {
