@@ -1,6 +1,7 @@
 //! The member list, and the queues of those who read its changes.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::SystemTime;
@@ -22,7 +23,8 @@ use crate::reader::Reader;
 pub(crate) struct Hub {
     state: Mutex<State>,
     /// It notifies the watches of each change of a member, and holds whether the member has stopped.
-    pub(crate) changes: watch::Sender<bool>,
+    /// Without the wrapper, Tokio's feature `parking_lot` would take `UnwindSafe` and `RefUnwindSafe` from [`Events`].
+    pub(crate) changes: AssertUnwindSafe<watch::Sender<bool>>,
 }
 
 #[derive(Debug, Default)]
