@@ -1,5 +1,6 @@
 //! Slows down system calls of a running process.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -30,6 +31,11 @@ impl Strace {
                 None
             }
         }
+    }
+
+    /// The program, for a test that starts a process under it.
+    pub fn path(&self) -> &Path {
+        self.0.path()
     }
 
     /// Delays every fsync.

@@ -237,14 +237,15 @@ fn a_single_server_whose_wal_lost_its_end_starts_only_when_told_to() {
 
 #[test]
 fn the_directories_that_hold_a_new_data_dir_are_synced() {
-    let Some(_strace) = uwasa_testkit::strace::Strace::or_skip() else { return };
+    let Some(strace) = uwasa_testkit::strace::Strace::or_skip() else { return };
     let mut agent = Agent::new(&json!({"server": true, "bootstrap_expect": 1}), false);
     let base = fs::canonicalize(agent.dir.path()).unwrap();
     let trace = base.join("trace");
     agent.config["data_dir"] = json!(base.join("new/data"));
     // With `-D` the agent stays the child of the test.
-    let strace = ["strace", "-Dy", "--trace=fsync", "-o", trace.to_str().unwrap()];
-    agent.prefix = strace.map(str::to_owned).into();
+    let words =
+        [strace.path().to_str().unwrap(), "-Dy", "--trace=fsync", "-o", trace.to_str().unwrap()];
+    agent.prefix = words.map(str::to_owned).into();
     agent.start().ready();
     let calls = fs::read_to_string(trace).unwrap();
     for holder in [base.join("new"), base] {

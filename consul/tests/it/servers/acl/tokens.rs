@@ -190,7 +190,7 @@ fn no_secret_shows_in_a_log_an_error_or_the_description_of_an_agent() {
         );
         ok(&agent.put("/v1/agent/token/default", &json!({"Token": "default-secret"})));
         assert!(agent.send_as("", "GET", "/v1/kv/a", &NONE).text().contains("default token"));
-        logs(agent, &["watch", "ACL not found"]);
+        logs(agent, &["the watch of /v1/kv/a waits", "HTTP status 403"]);
         for target in [
             "agent/self",
             "agent/services",
