@@ -13,10 +13,15 @@ use super::task::{Origin, Task};
 use crate::agent::io::{CacheStatus, ClusterError, Response};
 use crate::agent::meter::{Accessor, Account, Counts, Endpoint, Limiter, Meter, RateLimits};
 use crate::api::{Consistency, Error, Query, Read};
+use crate::egress::Refusal;
+use crate::headroom::UPLOAD_BYTES;
 use crate::rpc::{Credential, Hello, RpcRequest, RpcResponse};
 
 /// A report covers the current window and the one before.
 const WINDOW: u64 = 5 * SECOND;
+/// The large requests that a server holds may take this fraction of its memory, or else the minimum.
+const HELD_DIVISOR: u64 = 8;
+const HELD_MIN: u64 = 16 << 20;
 
 pub(in crate::agent) struct Load {
     pub(in crate::agent) meter: Meter,
@@ -121,8 +126,21 @@ impl Requests<'_> {
             || task.read().and_then(Read::delta_call).is_some_and(|it| it.is_admitted);
         let refusal =
             if is_free { None } else { meter.charge(endpoint, watches_lock(&task), || self.now) };
+        let refusal = refusal.or_else(|| self.refuse_large(&task));
         task.account = Some(Account { meter, endpoint, token });
         self.unless_refused(task, refusal)
+    }
+
+    /// The refusal of a large request, if others already take their share of the memory. Without this bound, a flood of writes that
+    /// wait for Raft would leave no memory for the log and the snapshots that those writes cause.
+    fn refuse_large(&self, task: &Task) -> Option<String> {
+        if task.request.body_bytes() < UPLOAD_BYTES {
+            return None;
+        }
+        let sizes = self.tasks.all().map(|other| other.request.body_bytes());
+        let held = sizes.filter(|bytes| *bytes >= UPLOAD_BYTES).fold(0, usize::saturating_add);
+        let limit = (self.shared.settings.memory / HELD_DIVISOR).max(HELD_MIN);
+        (held as u64 >= limit).then(|| Refusal::NoMemoryForBody.to_string())
     }
 
     /// Limits a call that a client is about to send. Its retries are free. `None`: it has been refused.

@@ -160,3 +160,33 @@ fn a_flood_of_callers_takes_bounded_memory_and_hides_no_large_one() {
             .any(|row| row["Name"] == format!("{:-<128}", 777))
     );
 }
+
+#[test]
+fn large_writes_that_wait_for_raft_take_only_an_eighth_of_a_servers_memory() {
+    let mut net = Net::with_memory(200 << 20);
+    let now = net.now;
+    let write = |net: &mut Net, body_bytes| {
+        let body = r#"{"Node": "n", "Address": "192.0.2.9"}"#.into();
+        let request = http::Request { method: "PUT", target: "/v1/catalog/register", body };
+        let Parsed::Servers(mut request) =
+            http::parse_with_acls(&request, &context(PRIMARY), None, &mut Uuid::nil)
+        else {
+            panic!()
+        };
+        request.body_bytes = body_bytes;
+        net.agent(PRIMARY).submit_cached(
+            RpcRequest::with_token(RpcRequest::Api(request), &ROOT.into()),
+            None,
+            now,
+        )
+    };
+    let status = |net: &mut Net, id| {
+        http::Response::from(net.result(PRIMARY, id).unwrap().render().into_reply().unwrap()).status
+    };
+    net.agent(PRIMARY).run_server_batch(true, now);
+    let ids = [10 << 20, 10 << 20, 10 << 20, 10 << 20, 100].map(|bytes| write(&mut net, bytes));
+    net.agent(PRIMARY).run_server_batch(false, now);
+    assert_eq!(ids.map(|id| status(&mut net, id)), [200, 200, 200, 429, 200]);
+    let id = write(&mut net, 10 << 20);
+    assert_eq!(status(&mut net, id), 200);
+}
